@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { anonymousLabel } from '../model/volumes/volume.ts';
-import { lists } from './lists.ts';
+import { listedNames, lists } from './lists.ts';
 
 test('an anonymous volume offers no move, and a move is no warning', async () => {
   const data = { Name: 'data', Driver: 'local', Labels: {}, Status: { Nodes: [{ Node: 'n1', Size: 1 }] } };
@@ -9,7 +9,7 @@ test('an anonymous volume offers no move, and a move is no warning', async () =>
     Warnings: ['node n3 does not answer', 'moving volume "data" from node n1 to n2: copying'],
     Moves: ['moving volume "data" from node n1 to n2: copying'],
   });
-  expect(await lists.volumes({ volumes: { list } }, { now: 0, measure: true })).toMatchObject({
+  expect(await lists.volumes({ volumes: { list } }, { now: 0 })).toMatchObject({
     rows: [{ canMove: true }, { canMove: false }],
     notes: [{ text: 'node n3 does not answer' }],
   });
@@ -18,7 +18,7 @@ test('an anonymous volume offers no move, and a move is no warning', async () =>
 test('a volume on a node that is down is marked, has no user and offers no move', async () => {
   const Nodes = [{ Node: 'n1', Size: -1, UsedBy: ['db.1'], NodeDown: true }];
   const list = async () => ({ Volumes: [{ Name: 'data', Driver: 'local', Status: { Nodes } }] });
-  expect((await lists.volumes({ volumes: { list } }, { now: 0, measure: false })).rows).toMatchObject([
+  expect((await lists.volumes({ volumes: { list } }, { now: 0 })).rows).toMatchObject([
     { canMove: false, cells: { Node: { text: 'n1', level: 'critical' }, 'Used by': '(node is down)' } },
   ]);
 });
@@ -33,7 +33,7 @@ test.each([
   ['that its task has left', false, { ...saved, NodeDown: true, Claim: undefined }],
 ])('a volume %s offers a restore: %s', async (_, canRestore, copy) => {
   const list = async () => ({ Volumes: [{ Name: 'data', Status: { Nodes: [copy] } }] });
-  expect((await lists.volumes({ volumes: { list } }, { now: 0, measure: false })).rows).toMatchObject([{ canRestore }]);
+  expect((await lists.volumes({ volumes: { list } }, { now: 0 })).rows).toMatchObject([{ canRestore }]);
 });
 
 test('a secret that a setting names is in use, and a config of that name is not', async () => {
@@ -76,4 +76,42 @@ test('an image has one row, with its version, its age, whether it has its tag, a
     { name: 'app', cells: { Tag: 'latest', 'Run by': { text: '' }, Nodes: { text: '1' } } },
     { name: 'app', cells: { Tag: '<none>' } },
   ]);
+});
+
+test.each(['secrets', 'configs', 'networks'])(
+  'the list of %s reads each spec no more often for more objects',
+  async (kind) => {
+    const countReads = async (count: number) => {
+      let reads = 0;
+      const ids = Array.from({ length: count }, (_, at) => `o${at}`);
+      const objects = { list: async () => ids.map((ID) => ({ ID, Id: ID, Name: ID, Spec: { Name: ID } })) };
+      const ContainerSpec = { Secrets: [{ SecretID: 'o0' }, { SecretID: 'o0' }], Configs: [{ ConfigID: 'o0' }] };
+      const Spec = {
+        Name: 'web',
+        Labels: {},
+        get TaskTemplate() {
+          reads += 1;
+          return { ContainerSpec, Networks: [{ Target: 'o0' }] };
+        },
+      };
+      const services = { list: async () => [{ ID: 's', Spec }] };
+      const { rows } = await lists[kind]({ [kind]: objects, services, info: async () => ({ Swarm: {} }) });
+      expect(rows.slice(0, 2).map(({ cells }) => cells['Used by'].text)).toEqual(['web', '']);
+      return reads;
+    };
+    expect(await countReads(100)).toBe(await countReads(2));
+  },
+);
+
+test('the search finds names without a list of services or tasks', async () => {
+  const named = { list: async () => [{ Name: 'a', Spec: { Name: 'a' } }] };
+  const client = {
+    routes: { list: async () => ({ Routes: [{ URL: 'a' }] }) },
+    volumes: { list: async () => ({ Volumes: [{ Name: 'a' }] }) },
+    images: { list: async () => ({ images: [{ name: 'docker.io/library/a:1', digest: 'd', neededBy: [] }] }) },
+    networks: named,
+    secrets: named,
+    configs: named,
+  };
+  for (const listNames of Object.values(listedNames)) expect(await listNames(client)).toEqual(['a']);
 });

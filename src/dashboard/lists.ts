@@ -3,6 +3,7 @@
  * `ls` commands.
  */
 import type { ApiService, Client } from '../client/index.ts';
+import { groupBy } from '../lib/group-by.ts';
 import { humanSize } from '../lib/text.ts';
 import { secretSettings } from '../model/cluster/secret-settings.ts';
 import type { ApiVolumeOnNode } from '../model/messages/api-types.ts';
@@ -26,14 +27,11 @@ import { shortenCommit } from '../presentation/update-text.ts';
 import { claimText, formatConsumers, formatSize } from '../presentation/volumes.ts';
 import type { Cell, Listing, ListKind } from './protocol.ts';
 
-/**
- * Reads one list. With `measure`, the list also has the figures that the nodes have to count first.
- */
-type Lister = (client: Client, options: { readonly now: number; readonly measure: boolean }) => Promise<Listing>;
+type Lister = (client: Client, options: { readonly now: number }) => Promise<Listing>;
 
 export const lists: Readonly<Record<ListKind, Lister>> = {
-  async routes(client, { now, measure }) {
-    const { Routes, Warnings } = await client.routes.list({ answers: measure });
+  async routes(client, { now }) {
+    const { Routes, Warnings } = await client.routes.list({ answers: true });
     const rows = Routes.map((route) => {
       const level =
         route.Problem !== undefined ? 'warning' : route.Pending ? 'busy' : route.Certificate ? 'ok' : 'idle';
@@ -49,8 +47,8 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
     });
     return { rows, notes: warn([...Warnings, ...routeWarnings(Routes)]) };
   },
-  async volumes(client, { measure }) {
-    const { Volumes, Warnings, Moves = [] } = await client.volumes.list({}, measure);
+  async volumes(client) {
+    const { Volumes, Warnings, Moves = [] } = await client.volumes.list({}, true);
     const rows = (Volumes ?? []).flatMap(({ Name, Driver = '', Options, Labels, CreatedAt, Status: status }) =>
       (status?.Nodes?.length ? status.Nodes : [undefined]).map((copy) => ({
         id: `${Name} ${copy?.Node}`,
@@ -103,14 +101,29 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
   },
   async networks(client) {
     const [networks, services] = await Promise.all([client.networks.list(), client.services.list()]);
-    const rows = networks.map(({ Id, Name, Driver = '', Scope = '', Created }) => {
-      const users = usersOf(services, ({ TaskTemplate }) => TaskTemplate.Networks?.some(({ Target }) => Target === Id));
-      return { id: Id, name: Name, cells: { Driver, 'Used by': users, Scope, Created: age(Created) } };
-    });
+    const usersOf = indexUsers(services, ({ TaskTemplate }) =>
+      (TaskTemplate.Networks ?? []).map(({ Target }) => Target),
+    );
+    const rows = networks.map(({ Id, Name, Driver = '', Scope = '', Created }) => ({
+      id: Id,
+      name: Name,
+      cells: { Driver, 'Used by': usersOf(Id), Scope, Created: age(Created) },
+    }));
     return { rows, notes: [] };
   },
   secrets: (client) => files(client, 'secrets'),
   configs: (client) => files(client, 'configs'),
+};
+
+/** Reads only the names in each list, for the search. These need no service and no task. */
+export const listedNames: Readonly<Record<ListKind, (client: Client) => Promise<readonly string[]>>> = {
+  routes: async (client) => (await client.routes.list({ answers: false })).Routes.map(({ URL }) => URL),
+  volumes: async (client) => ((await client.volumes.list({}, false)).Volumes ?? []).map(({ Name }) => Name),
+  images: async (client) =>
+    listImageRows((await client.images.list()).images, [], []).map(({ repository }) => repository),
+  networks: async (client) => (await client.networks.list()).map(({ Name }) => Name),
+  secrets: async (client) => (await client.secrets.list()).map(({ Spec }) => Spec.Name),
+  configs: async (client) => (await client.configs.list()).map(({ Spec }) => Spec.Name),
 };
 
 function rateTasks({ RunningTasks, AcceptingTasks = RunningTasks, DesiredTasks }: ApiRoute): Level {
@@ -135,15 +148,16 @@ function isOutOfReach({ NodeDown, Claim }: ApiVolumeOnNode): boolean {
 async function files(client: Client, kind: 'secrets' | 'configs'): Promise<Listing> {
   const [all, services] = await Promise.all([client[kind].list(), client.services.list()]);
   const labels = kind === 'secrets' ? (await client.info()).Swarm.Cluster?.Spec?.Labels : undefined;
+  const idOf = new Map<string | undefined, string>(all.map(({ ID, Spec }) => [Spec.Name, ID]));
+  const usersOf = indexUsers(services, (spec) => {
+    const { Secrets = [], Configs = [] } = spec.TaskTemplate.ContainerSpec;
+    if (kind === 'configs') return Configs.map(({ ConfigID }) => ConfigID);
+    // A route names its secrets, and has no ids for them.
+    const named = routesOf(spec).flatMap(({ auth, certificate }) => [auth, certificate]);
+    return [...Secrets.map(({ SecretID }) => SecretID), ...named.flatMap((name) => idOf.get(name) ?? [])];
+  });
   const rows = all.map(({ ID, Spec: { Name }, CreatedAt, UpdatedAt }) => {
-    const users = usersOf(services, (spec) => {
-      const { Secrets, Configs } = spec.TaskTemplate.ContainerSpec;
-      if (kind === 'configs') return Configs?.some(({ ConfigID }) => ConfigID === ID);
-      return (
-        Secrets?.some(({ SecretID }) => SecretID === ID) ||
-        routesOf(spec).some(({ auth, certificate }) => [auth, certificate].includes(Name))
-      );
-    });
+    const users = usersOf(ID);
     const purposes = secretSettings
       .filter(({ label }) => label.read(labels) === Name)
       .map(({ purpose, flag }) => `${purpose} (${flag})`);
@@ -153,8 +167,16 @@ async function files(client: Client, kind: 'secrets' | 'configs'): Promise<Listi
   return { rows, notes: [] };
 }
 
-function usersOf(services: readonly ApiService[], uses: (spec: ServiceSpec) => boolean | undefined): Cell {
-  return links(sortedByName(services.flatMap(({ ID, Spec }) => (uses(Spec) ? { id: ID, name: Spec.Name } : []))));
+/** Returns a function that gives the services that use an object. It reads each spec once. */
+function indexUsers(
+  services: readonly ApiService[],
+  listUsed: (spec: ServiceSpec) => readonly string[],
+): (id: string) => Cell {
+  const uses = services.flatMap(({ ID, Spec }) =>
+    [...new Set(listUsed(Spec))].map((used) => ({ used, user: { id: ID, name: Spec.Name } })),
+  );
+  const byUsed = groupBy(uses, ({ used }) => used);
+  return (id) => links(sortedByName((byUsed.get(id) ?? []).map(({ user }) => user)));
 }
 
 function links(services: NonNullable<Cell['services']>): Cell {

@@ -31,6 +31,7 @@ export function listImageRows(
     Status.State === 'running' ? { NodeID, ServiceID, ...shownImageName(Spec.ContainerSpec.Image) } : [],
   );
   const runningByRepository = groupBy(running, ({ repository }) => repository);
+  const serviceNames = new Map(services.map(({ ID, Spec }) => [ID, Spec.Name]));
   const copies = images
     .map((image) => ({ ...shownImageName(image.name), digest: imageIdOf(image), image }))
     .sort((one, other) => one.image.storedAt - other.image.storedAt);
@@ -52,7 +53,10 @@ export function listImageRows(
       const own = same.filter((copy) => copy.tag === tag);
       return own.length > 0 ? own.some(({ image }) => !image.hasLostTag) : !held.has(`${repository}:${tag}`);
     });
-    const runBy = services.filter(({ ID }) => users.some(({ ServiceID }) => ServiceID === ID));
+    const runBy = listDistinct(users.map(({ ServiceID }) => ServiceID)).flatMap((id) => {
+      const name = serviceNames.get(id);
+      return name === undefined ? [] : { id, name };
+    });
     return {
       repository,
       digest,
@@ -62,7 +66,7 @@ export function listImageRows(
       storedAt: first.storedAt,
       sizeBytes: Math.max(...same.map(({ image }) => image.sizeBytes)),
       nodeCount: listDistinct(same.flatMap(({ image }) => image.nodeId || [])).length,
-      runBy: sortedByName(runBy.map(({ ID, Spec }) => ({ id: ID, name: Spec.Name }))),
+      runBy: sortedByName(runBy),
       neededBy: listDistinct(same.flatMap(({ image }) => image.neededBy)),
     };
   });
