@@ -13,7 +13,10 @@ type Figures = Record<string, number>;
 const line = 'GET /products/123?page=2 200 5123 https://shop.example.com/ Mozilla/5.0 X11 Linux x86_64 in 0.012 s';
 /** They nearly fill a task's three files of 10 MB, and both sides keep them all. */
 const fullLogLines = 140_000;
-const windowMs = 10_000;
+/** Ends after the collections that follow a daemon's start, which are no cost of running all day. */
+const warmUpMs = 40_000;
+/** Holds one round of everything that a daemon does regularly. */
+const windowMs = 60_000;
 
 interface Tasks {
   readonly replicas?: number;
@@ -47,7 +50,7 @@ async function withTasks<T>(
 
 /** Gives the share of a core, in per cent, that all hosts use outside their containers. */
 async function measureCpu({ hosts }: Ground): Promise<number> {
-  await pause(2_000);
+  await pause(warmUpMs);
   const [began, before] = [performance.now(), measureHostsMs(hosts.dir)];
   await pause(windowMs);
   const elapsedMs = performance.now() - began;
