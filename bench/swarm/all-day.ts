@@ -13,10 +13,18 @@ type Figures = Record<string, number>;
 const line = 'GET /products/123?page=2 200 5123 https://shop.example.com/ Mozilla/5.0 X11 Linux x86_64 in 0.012 s';
 /** They nearly fill a task's three files of 10 MB, and both sides keep them all. */
 const fullLogLines = 140_000;
-/** Ends after the collections that follow a daemon's start, which are no cost of running all day. */
-const warmUpMs = 40_000;
-/** Holds one round of everything that a daemon does regularly. */
-const windowMs = 60_000;
+
+interface Window {
+  readonly afterMs: number;
+  readonly ms: number;
+}
+
+/**
+ * Logging costs less than the collections that follow a daemon's start. So its window begins after
+ * those, and holds one round of everything that a daemon does regularly.
+ */
+const loggingWindow: Window = { afterMs: 40_000, ms: 60_000 };
+const healthWindow: Window = { afterMs: 2_000, ms: 10_000 };
 
 interface Tasks {
   readonly replicas?: number;
@@ -49,10 +57,10 @@ async function withTasks<T>(
 }
 
 /** Gives the share of a core, in per cent, that all hosts use outside their containers. */
-async function measureCpu({ hosts }: Ground): Promise<number> {
-  await pause(warmUpMs);
+async function measureCpu({ hosts }: Ground, window: Window): Promise<number> {
+  await pause(window.afterMs);
   const [began, before] = [performance.now(), measureHostsMs(hosts.dir)];
-  await pause(windowMs);
+  await pause(window.ms);
   const elapsedMs = performance.now() - began;
   return (100 * (measureHostsMs(hosts.dir) - before)) / elapsedMs;
 }
@@ -78,13 +86,14 @@ async function timeShell(host: Host, script: string, expected: number, runs = 1)
 export async function logSteadily(ground: Ground): Promise<Figures> {
   // `read` waits without starting a process.
   const Command = ['sh', '-c', `sleep 1000000 | while :; do echo '${line}'; read -t 0.02 nothing; done`];
-  return { steady: await withTasks(ground, { replicas: 10, container: { Command } }, () => measureCpu(ground)) };
+  const measure = () => measureCpu(ground, loggingWindow);
+  return { steady: await withTasks(ground, { replicas: 10, container: { Command } }, measure) };
 }
 
 export async function checkHealth(ground: Ground): Promise<Figures> {
   const container = { Healthcheck: { Test: ['CMD-SHELL', 'true'], Interval: 5e9 } };
   const measure = (runtime: string) =>
-    withTasks(ground, { replicas: 20, runtime, container }, () => measureCpu(ground));
+    withTasks(ground, { replicas: 20, runtime, container }, () => measureCpu(ground, healthWindow));
   return { health: await measure('runc'), ...((await hasCrun(ground)) && { 'health crun': await measure('crun') }) };
 }
 
