@@ -1,0 +1,94 @@
+/** What a cluster holds before the first row: files, and the script that deploys them. */
+import { stringify } from 'yaml';
+import type { Files } from '../../scripts/package/tree.ts';
+import { savedFiles, tarOf } from '../../src/client/testing/archives.ts';
+
+export interface Size {
+  /** How many times the usual size it is. */
+  readonly times: number;
+  /** The nodes that run tasks. */
+  readonly nodes: number;
+}
+
+/** `dev` has at most 20 nodes, so they grow less than the rest. */
+export const sizes = { usual: { times: 1, nodes: 3 }, large: { times: 10, nodes: 10 } } as const;
+
+/** Updates take all tasks at once and do not watch them, because waiting costs nothing. */
+const atOnce = { parallelism: 0, monitor: '1ms' };
+export const atOnceFlags = ['update', 'rollback']
+  .map((kind) => `--${kind}-parallelism 0 --${kind}-monitor 1ms`)
+  .join(' ');
+
+function count<T>(length: number, make: (at: number) => T): T[] {
+  return Array.from({ length }, (_, at) => make(at));
+}
+
+function describeService(name: string, replicas: number) {
+  return {
+    image: `registry.test/${name}:1`,
+    environment: Object.fromEntries(count(20, (at) => [`SETTING_${at}`, `value ${at} of ${name}`])),
+    deploy: { replicas, update_config: atOnce, rollback_config: atOnce },
+  };
+}
+
+/** Six services with ten tasks, four secrets, two routes, a config, a network and a volume. */
+function describeApp(): object {
+  const secrets = count(4, (at) => `key${at}`);
+  const services = count(6, (at) => ({
+    ...describeService(`part${at}`, at < 4 ? 2 : 1),
+    secrets: [secrets[at % 4]],
+    configs: ['settings'],
+    ...(at < 2 ? { 'x-routes': [`part${at}.\${APP}.localhost:80`] } : {}),
+    ...(at === 5 ? { volumes: ['data:/data'] } : {}),
+  }));
+  return {
+    services: Object.fromEntries(services.map((service, at) => [`part${at}`, service])),
+    secrets: Object.fromEntries(secrets.map((name) => [name, { file: 'password' }])),
+    configs: { settings: { file: 'settings' } },
+    volumes: { data: {} },
+  };
+}
+
+/** All services use the secret and the config `$SHARED`. `$RELEASE` changes the first service. */
+function describeShop(serviceCount: number): object {
+  const services = count(serviceCount, (at) => ({
+    ...describeService(`shop${at}`, 1),
+    ...(at === 0 ? { hostname: `release-\${RELEASE:-0}` } : {}),
+    command: ['sh', '-c', 'echo started; sleep 9h'],
+    secrets: ['shared'],
+    configs: ['shared'],
+  }));
+  const shared = { shared: { external: true, name: `\${SHARED:-shared}` } };
+  return {
+    version: '3.8',
+    services: Object.fromEntries(services.map((service, at) => [`shop${at}`, service])),
+    secrets: shared,
+    configs: shared,
+  };
+}
+
+export function listFiles({ times }: Size): Files {
+  const toYaml = (file: object) => stringify(file, { aliasDuplicateObjects: false });
+  const archive = (name: string) => tarOf(savedFiles([`${name}:1`], [name, 'base']));
+  return {
+    password: 'a password\n',
+    settings: 'name = value\n'.repeat(400),
+    'app.yaml': toYaml(describeApp()),
+    'shop.yaml': toYaml(describeShop(10 * times)),
+    'new.tar': archive('new'),
+    ...Object.fromEntries(count(2 * times, (at) => [`image${at}.tar`, archive(`image${at}`)])),
+  };
+}
+
+/** `$SPARE` is one more worker. It gets no tasks, so rows may take it out of the cluster. */
+export const fillScript = `
+tscluster node update --availability pause $SPARE
+for file in image*.tar; do tscluster image load --input $file; done
+for app in $(seq $((5 * TIMES))); do APP=app$app tscluster stack deploy -d -c app.yaml app$app; done
+tscluster secret create shared password
+tscluster config create shared settings
+tscluster stack deploy -c shop.yaml shop
+tscluster service create ${atOnceFlags} --name many --replicas $((3 * TIMES)) registry.test/many \\
+  sh -c "$(yes 'echo a line of the log;' | head -20) sleep 9h"
+tscluster service create ${atOnceFlags} --name one --route one.localhost:80,tls=internal \\
+  --mount src=files,dst=/files --constraint node.hostname!=$SPARE registry.test/one`;
