@@ -155,6 +155,18 @@ test.each([
   });
 });
 
+test('a further attempt of a failing migration does not put the deadline of a command off', async () => {
+  const rig = await open();
+  rig.exits.bad = [3_000, 1];
+  rig.services.migrate = { image: 'bad:1', restart: 'on-failure', 'x-progress-deadline': '60s' };
+  await deploy(rig, describeNew('api:1', { depends_on: { migrate: completed } }), '--detach');
+  await rig.world.pass(70_000);
+  vi.spyOn(rig, 'settle').mockResolvedValue();
+  const since = rig.world.clock.monotonic();
+  expect(await rig.run('stack start shop')).toMatchObject({ code: 1, started: ['bad:1'] });
+  expect(rig.world.clock.monotonic() - since).toBeLessThan(70_000);
+});
+
 test('the deadline of an entry counts from the end of a long migration, and a late start still works', async () => {
   const rig = await open();
   rig.services.migrate = { image: 'long:1', restart: 'no', 'x-progress-deadline': '12s' };
