@@ -34,6 +34,15 @@ test('a bad secret is rolled back after a deploy has undone a good rotation', as
   expect(rig.listServing('web')).toEqual(['web:1 first']);
 });
 
+test('a rotation does not begin the wait of a new image for its migration again', async () => {
+  const rig = await Rig.open(describeShop());
+  await rig.update('api', '-d --image api:2');
+  await rig.world.pass(25_000);
+  expect(rig.listServing('api')).toEqual(['api:1 first']);
+  expect((await rig.run(updatePassword, 'second')).code).toBe(0);
+  expect(rig.listServing('api')).toEqual(['api:2 second']);
+});
+
 describe("the manual's table of secrets in a rollback", () => {
   test.each([
     ['web:2', 'second', 'stack rollback shop', 'web:1 second', kept],
