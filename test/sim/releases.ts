@@ -151,13 +151,18 @@ export class Releases {
     if (service.updateStatus?.state !== 'paused' || rejected.specVersion !== service.specVersion) return;
     const slot = `${service.spec.Name}.${slotOf(next)}`;
     const hasMigration = service.spec.Labels['tscluster.depends-on']?.includes('completed') === true;
+    const ran = this.#ran.get(keyOf(next));
+    // A task that has done its one-time work has left nothing down, and must not do it again.
+    const isDone =
+      view.get('task', ran?.id ?? '')?.status.state === TaskState.complete &&
+      ['none', 'on-failure'].includes(ran.spec.RestartPolicy?.Condition);
     if (next.specVersion < service.specVersion) {
+      if (isDone) this.#world.fail(`${slot} returns to an old release that has done its work`);
       if (hasMigration || this.#hasRunNewerCode(next))
         this.#world.fail(`${slot} returns to its old release, although newer code has run`);
       return;
     }
-    const ran = this.#ran.get(keyOf(next));
-    if (ran === undefined || view.get('task', ran.id)?.desired !== TaskState.shutdown || hasMigration) return;
+    if (ran === undefined || isDone || view.get('task', ran.id)?.desired !== TaskState.shutdown || hasMigration) return;
     const { Image, Mounts = [] } = ran.spec.ContainerSpec;
     const isInDoubt =
       ran.runningSince < (view.cluster()?.recoveredAt ?? 0) ||
