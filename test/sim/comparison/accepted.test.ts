@@ -116,6 +116,47 @@ describe('a rollback after a rotation, which leaves the stopped web on a revoked
   ])('%s', (_, change, found) => expect(judge(play(change))).toBe(found));
 });
 
+describe('an automatic rollback after a deploy that has served in part', () => {
+  const inPart = ['Not undone: deploy 3 has served only in part, so the services may be on different releases'];
+  const failed = (worker: number, told: string[], more = {}) => {
+    const outcome = on(2, { code: 1, images: { worker: `worker:${worker}` }, ...more });
+    return { ...outcome, rollback: { from: { web: 'web:2', worker: 'worker:3' }, told } };
+  };
+  const play = (now: object) => [
+    ...deployed(2),
+    [deploy(3), on(2, { code: 1, images: { worker: 'worker:3' }, serving: { web: 'down' } })],
+    [deploy(4, '--rollback-on-failure'), failed(1, []), now],
+  ];
+
+  test.each([
+    ['leaves each service as it was', failed(3, inPart), 'accepted'],
+    ['has to say so', failed(3, returning), 'otherwise,mix'],
+    ['may not keep the failed release', failed(4, inPart), 'otherwise'],
+    ['may not leave a task of it', failed(3, inPart, { serving: { worker: 'worker:4 first' } }), 'otherwise'],
+    ['may not take a service down', failed(3, inPart, { serving: { worker: 'down' } }), 'down'],
+  ])('%s', (_, now, found) => expect(judge(play(now))).toBe(found));
+});
+
+describe('a service that a deploy with a failed migration has added', () => {
+  const named = [...returning, 'Not undone: shop_added is new, and stays'];
+  const added = (serving: string, more = {}) =>
+    on(1, { images: { added: 'added:2' }, serving: { added: serving }, ...more });
+  const play = ({ first = added('down'), told = named, schema = 1, before = 2, last = step({ does: 'mend' }) }) => [
+    [deploy(2), first],
+    [rollBack, added('down', { told: named }), added('down', { told })],
+    [last, added('added:2 first', { schema: before }), added('down', { schema })],
+  ];
+
+  test.each([
+    ['stays down where 0.8.0 runs the rejected migration', {}, 'accepted'],
+    ['has to be named', { told: returning }, 'down,mix'],
+    ['may not if it has served', { first: added('added:2 first') }, 'down'],
+    ['may not once its migration has run', { schema: 2 }, 'down'],
+    ['may not if it serves without that migration', { before: 1 }, 'down'],
+    ['may not after a later deploy', { last: deploy(2) }, 'down'],
+  ])('%s', (_, change, found) => expect(judge(play(change))).toBe(found));
+});
+
 describe('a deploy that 0.8.0 rolls back', () => {
   const denied = step({ does: 'deny', image: 'web:2' }, ...deploy(2).actions);
 

@@ -5,7 +5,7 @@
 import type { Difference } from './differences.ts';
 import { findRightTarget, lacksEarlierDeploy } from './lineage.ts';
 import { type Action, down, type Ending, type List, type Outcome } from './list.ts';
-import { asksForCode, isNamed, listFiles, listServing } from './mixes.ts';
+import { asksForCode, hasRelease, isNamed, listFiles, listServing } from './mixes.ts';
 
 /** One list, played on both builds. */
 export interface Pair {
@@ -60,6 +60,42 @@ function isOnWholeDeploy({ at, kind, subject }: Difference, pair: Pair): boolean
     return Object.keys(now.faults).some((key) => now.serving[key] === down && before.serving[key] === down);
   const image = isNamed(candidate.outcomes[step].rollback, subject) ? now.images[subject] : release[subject];
   return `${listServing(before, subject)}` !== image && servesImage(pair, at, subject, image);
+}
+
+/**
+ * Whether a service serves what it had before a failed deploy, like all others, because the rollback
+ * has said that it cannot choose one deploy.
+ */
+function isAsBeforeDeploy({ at, kind, subject }: Difference, pair: Pair): boolean {
+  const step = findRollback(pair, at, subject);
+  if (kind !== 'otherwise' || step === undefined) return false;
+  const outcome = pair.candidate.outcomes[step];
+  const { told, from } = outcome.rollback;
+  return (
+    told.some((line) => /^Not undone: deploy \d+ has served only in part/.test(line)) &&
+    hasRelease(outcome, outcome.rollback, from, false) &&
+    `${listServing(pair.base.outcomes[at], subject)}` !== from[subject] &&
+    servesImage(pair, at, subject, from[subject])
+  );
+}
+
+/**
+ * Whether a service that has never served is down because its migration has not run. A rollback has
+ * taken their release back and has named the service, and the base has run that migration after it.
+ */
+function isAddedWithoutMigration({ at, kind, subject }: Difference, { list, base, candidate }: Pair): boolean {
+  const outcomes = candidate.outcomes.slice(0, at + 1);
+  const step = outcomes.findLastIndex(({ rollback }) =>
+    rollback?.told.some((line) => line.startsWith(`Not undone: shop_${subject} is new, and stays`)),
+  );
+  if (kind !== 'down' || step < 0) return false;
+  const needed = Number(outcomes[at].images[subject].split(':')[1]);
+  return (
+    !list.steps.slice(step + 1, at + 1).some(({ actions }) => actions.some(({ does }) => does === 'deploy')) &&
+    outcomes.every((one) => listServing(one, subject).length === 0) &&
+    outcomes[at].schema < needed &&
+    base.outcomes[at].schema === needed
+  );
 }
 
 /** Whether the rollback of a step has refused because no earlier deploy has worked, which is true, and has changed nothing. */
@@ -161,6 +197,18 @@ export const acceptedKinds: readonly AcceptedKind[] = [
     reason: 'It is the last that has worked on the way to the present one. 0.8.0 left a mix, or changed nothing.',
     changelog: 'returns all services to the last deploy that has worked',
     covers: isOnWholeDeploy,
+  },
+  {
+    name: 'an automatic rollback that cannot choose a deploy undoes only its own',
+    reason: 'Each service has what it had before that deploy. 0.8.0 sent a scheduled job further back.',
+    changelog: 'returns each service to what it had before the failed deploy',
+    covers: isAsBeforeDeploy,
+  },
+  {
+    name: 'a rollback runs no migration for a service that its deploy added',
+    reason: 'That service has never served. 0.8.0 ran the rejected migration for it, under the old code.',
+    changelog: 'A service that the undone deploy added does not keep its failed migration going',
+    covers: isAddedWithoutMigration,
   },
   {
     name: 'a rollback without an earlier deploy fails',
