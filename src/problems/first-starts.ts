@@ -4,10 +4,11 @@ import { type Advice, addAdvice, makeLossyWay, makeWay } from '../model/problem-
 import { stackLabel } from '../model/services/labels.ts';
 import { describeAcceptance, describeInterruptedStart, type InterruptedStart } from '../model/volumes/first-start.ts';
 import { getHostname } from '../tasks/name.ts';
+import { endOf } from '../tasks/restarts.ts';
 import { listInterruptedUses, listUnacceptedStarts } from '../tasks/volumes/interrupted-starts.ts';
 import type { Found, ServiceFacts } from './facts.ts';
 
-type Shown = Pick<InterruptedStart, 'nodeId' | 'formerNodeIds' | 'firstStart' | 'begunAt'>;
+type Shown = Pick<InterruptedStart, 'nodeId' | 'formerNodeIds' | 'firstStart' | 'begunAt' | 'cutAt'>;
 
 /** How long a start is shown that fails no deploy, and that nobody therefore has to accept. */
 const shownMs = 24 * 3_600_000;
@@ -32,12 +33,12 @@ function listUncertainStarts({ slots }: ServiceFacts): readonly Shown[] {
     const task = tasks.findLast(({ status }) => status.container?.firstStart !== undefined);
     const firstStart = task?.status.container?.firstStart;
     if (task === undefined || firstStart?.state !== 'cut' || firstStart.isCertain) return [];
-    return { nodeId: task.nodeId, firstStart, begunAt: task.meta.createdAt };
+    return { nodeId: task.nodeId, firstStart, begunAt: task.meta.createdAt, cutAt: endOf(task) };
   });
 }
 
 function describeStart({ view, service: { spec } }: ServiceFacts, shown: Shown): Found {
-  const { nodeId, formerNodeIds = [], firstStart, begunAt } = shown;
+  const { nodeId, formerNodeIds = [], firstStart, cutAt } = shown;
   const hasOldCopy = (id: string) =>
     view.get('node', id)?.volumes?.some(({ name, mark }) => name === firstStart.volume && mark?.state === 'old');
   const formerNodes = formerNodeIds.filter(hasOldCopy).map((id) => getHostname(view, id));
@@ -52,5 +53,5 @@ function describeStart({ view, service: { spec } }: ServiceFacts, shown: Shown):
     ...(firstStart.isCertain ? [offer(describeAcceptance(start), makeWay)] : []),
     offer(anew, makeLossyWay),
   ];
-  return { code: 'first-start-cut', level: 'advice', check: 'volumes', since: begunAt, ...addAdvice(summary, advice) };
+  return { code: 'first-start-cut', level: 'advice', check: 'volumes', since: cutAt, ...addAdvice(summary, advice) };
 }

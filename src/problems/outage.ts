@@ -18,7 +18,7 @@ import { hasRun, isMigration } from '../tasks/releases/migration.ts';
 import { crashLoopRestarts } from '../tasks/restarts.ts';
 import { isHealthyOn, listRefusedPorts } from '../tasks/serving.ts';
 import { currentTask, slotOf, tasksInSlot } from '../tasks/slot.ts';
-import { endedByItself, isWanted } from '../tasks/task.ts';
+import { endedByItself, isLost, isWanted } from '../tasks/task.ts';
 import { hasEndedBeforeOpening } from './clean-exits.ts';
 import { type Found, type ServiceFacts, serviceCommands } from './facts.ts';
 
@@ -76,7 +76,7 @@ function whyDown(facts: ServiceFacts): Cause | undefined {
     const text = mayBeStarting ? undefined : describeClosedRoute(facts, running);
     return text === undefined ? undefined : { text, verb: 'logs' };
   }
-  const since = downSince(service, tasks);
+  const since = downSince(view, service, tasks);
   if (now - since <= patienceMs) return undefined;
   return { text: `no task has run for over ${patienceMs / 60_000} minutes`, verb: 'explain', since };
 }
@@ -126,9 +126,15 @@ function keepsEnding(tasks: readonly Task[], now: number): boolean {
 /**
  * Returns since when the service is down: since its last task ran, unless no task was wanted then.
  */
-function downSince({ meta }: Service, tasks: readonly Task[]): number {
+function downSince(view: ClusterView, { meta }: Service, tasks: readonly Task[]): number {
   const [oldest = meta.updatedAt] = tasks
     .flatMap((task) => (isWanted(task) ? task.meta.createdAt : []))
     .sort((a, b) => a - b);
-  return tasks.filter(hasRun).reduce((since, task) => Math.max(since, task.endedAt ?? task.meta.updatedAt), oldest);
+  return tasks.filter(hasRun).reduce((since, task) => Math.max(since, findEnd(view, task)), oldest);
+}
+
+/** Returns when the task ceased to serve. Nothing writes a task when its node goes down. */
+function findEnd(view: ClusterView, task: Task): number {
+  const node = view.get('node', task.nodeId);
+  return task.endedAt ?? Math.max(task.meta.updatedAt, node && isLost(task, node) ? node.status.since : 0);
 }

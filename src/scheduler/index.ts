@@ -50,6 +50,7 @@ export {
   planLeaving,
   planMove,
 } from './volumes/move-plan.ts';
+export { adviseLoss, offerDeletion, offerVolumeMove } from './volumes/offers.ts';
 export type { PlannedHomes } from './volumes/placement.ts';
 export {
   chooseRestoreTarget,

@@ -8,6 +8,8 @@ import type { Site } from './site.ts';
 
 /** How the apps fail while their databases are away. */
 export const withoutDatabase = /keeps failing|is restarted|mostly with 5xx|no task has run/;
+/** Each step checks the failures that its clients meet. Those of several steps may add up to this. */
+const someErrors = /has answered over 5% of its requests with 5xx/;
 /** What a host causes that is away. */
 export const withoutHost = ({ name }: { readonly name: string }) => new RegExp(`(node|manager) ${name}\\b`);
 
@@ -21,7 +23,7 @@ export class Messages {
     console.log(text);
     const lines = text.match(/^(critical|warning): .*/gm) ?? [];
     this.problems.push(...lines);
-    this.unexpected.push(...lines.filter((line) => !this.#caused.some((pattern) => pattern.test(line))));
+    this.unexpected.push(...lines.filter((line) => ![someErrors, ...this.#caused].some((one) => one.test(line))));
     response.end();
   });
 

@@ -121,6 +121,36 @@ test('a target without room says so, before the copy and during it', async () =>
   await expect(target.moves.create(facts, { state: 'partial', moveId: 'n' })).rejects.toThrow('too full');
 });
 
+test.each([
+  ['blocks', 'cat /dev/zero >big'],
+  ['inodes', 'n=0; while true >$((n += 1)); do :; done'],
+])('a volume leaves a disk of its own that has no %s left', async (_, fill) => {
+  sh('.', 'truncate -s 16M own; mkfs.ext4 -q -m 0 -I 256 -N 64 own; mount -o loop own a/data');
+  try {
+    await use(source);
+    await source.release('t');
+    sh(original, `echo precious >file; sync -f .; (${fill}) 2>/dev/null || true`);
+    await pass(false);
+    await source.moves.mark('data', { state: 'old', moveId: 'm' });
+    sh(original, `(cat /dev/zero >>file) 2>/dev/null || true`);
+    await expectEqualCopies();
+    expect(await source.list(false)).toMatchObject([{ mark: { state: 'old' } }]);
+  } finally {
+    sh('.', 'umount -l a/data');
+  }
+});
+
+test('the largest volumes of a disk are found, without those of another disk or of no weight', async () => {
+  for (const name of ['one', 'two', 'three', 'four', 'tiny', 'apart']) sh('b', `mkdir -p ${name}/_data`);
+  sh('b', 'n=0; for name in one two three four; do head -c $((n += 1))M /dev/zero >$name/_data/file; done');
+  sh('b/apart', 'mount -t tmpfs -o size=16m none _data; head -c 9M /dev/zero >_data/file');
+  const find = async (path: string) =>
+    (await target.findLargest(join(directory, path))).map(({ name, bytes }) => `${name} ${bytes >> 20}`);
+  expect(await find('b')).toEqual(['four 4', 'three 3', 'two 2']);
+  sh('b', 'rm -r two three four');
+  expect([await find('b'), await find('a')]).toEqual([['one 1'], []]);
+});
+
 test('an old copy stays until the one that moves back is real', async () => {
   const moveBack = async (moveId: string) => {
     await target.moves.create(await source.moves.facts('data', true), { state: 'partial', moveId, replaces: 'm' });

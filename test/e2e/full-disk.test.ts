@@ -107,7 +107,7 @@ test('a refused push, a refused pull and the problem name the images whose remov
   await host.stop();
   await host.start(flags); // it looks at its disk now, not in a minute
   await eventually(async () => (await host.cli(['node', 'ls'])).stderr).toMatch(
-    new RegExp(`% full.*files inside containers.*"tscluster ${removal}"`),
+    new RegExp(`% full.*"tscluster ${removal}".*files inside containers`),
   );
   expect((await push('shop/web:c3')).stderr).toContain(`"tscluster ${removal}"`);
   await create('late', '--restart-condition none nginx', 'true');
@@ -132,7 +132,7 @@ test.each([
   const confirmed = [name];
   await until('the daemon ends', async () => {
     const config = `c${randomBytes(4).toString('hex')}`;
-    const { code } = await host.cli(['config', 'create', config, '-'], randomBytes(100_000).toString('hex'));
+    const { code } = await host.cli(['config', 'create', config, '-'], randomBytes(240_000).toString('hex'));
     if (code === 0) confirmed.push(config);
     return !host.alive || undefined;
   });

@@ -119,7 +119,8 @@ test('the steps in the journal get the only manager out of a full disk', async (
   await guest.sh('fallocate -l $(($(stat -fc "%f * %S" /) - 80 * 2 ** 20)) /filler');
   await guest.cli(['exec', 'writer.1', 'sh', '-c', 'cat /dev/zero >/big; sync; cat /dev/zero >>/big']);
   const error = await eventually(async () => {
-    await guest.run('head -c 400000 /dev/urandom | tscluster config create c$RANDOM -');
+    // The log first uses up its share of the spare room.
+    await guest.run('for _ in $(seq 8); do head -c 400000 /dev/urandom | tscluster config create c$RANDOM -; done');
     const text = /is full \(ENOSPC\).*?steps above/s.exec(await guest.sh('journalctl -u tscluster -o cat -n 100'));
     expect(text).not.toBeNull();
     return text[0].replaceAll('SERVICE', 'writer');

@@ -40,6 +40,8 @@ export class AgentHost {
   readonly executor: MemoryExecutor;
   /** Set it before the start. Without one the agent samples nothing. */
   meter: Executor['meter'];
+  /** Set it before the start. Without it the node has no proxy whose answers count. */
+  routeAnswers: NetworkStateDriver['routeAnswers'];
   /** Set it before the start. Without them the node is never unfit. */
   probes: Executor['probes'];
   readonly #world: World;
@@ -146,6 +148,7 @@ export class AgentHost {
         ...guardedNetwork(sabotage.network?.(networks, this.name) ?? networks, clock),
         checkPort: (address, port) => clock.outside(async () => this.programs.check(address, port)),
         readListeners: (pid) => this.programs.listListeners(pid),
+        routeAnswers: this.routeAnswers,
       },
       db: this.#disk.open(clock),
       clock,

@@ -89,6 +89,13 @@ export class Scene extends BackupRun {
     );
   }
 
+  /** The kernel kills each container of the service. */
+  killForMemory(service: string): void {
+    for (const { executor } of this.world.agents)
+      for (const id of executor.running())
+        if (this.view.get('task', id)?.serviceName === service) executor.exit(id, 137, 'out of memory');
+  }
+
   async setUpBackups(): Promise<void> {
     await this.shell.ok('secret create offsite -', 'RESTIC_REPOSITORY=rest:https://backups.test\nRESTIC_PASSWORD=x\n');
     await this.sh('update --backup-to offsite --backup-keep 1d');
@@ -114,6 +121,11 @@ export class Scene extends BackupRun {
   /** All clocks leap to this long after the simulator's. */
   leap(aheadMs: number): void {
     for (const host of [...this.world.managers, ...this.world.agents]) this.world.setClock(host, aheadMs);
+  }
+
+  /** The time of the leader, whose clock may be off. */
+  readClock(): number {
+    return this.world.leader().process.clock.now();
   }
 
   listProblems(): readonly Problem[] {

@@ -25,6 +25,7 @@ export const e2eOutsideCi = [
   'demo',
   'backups-upgrade',
   'kept-volumes',
+  'partial-failures',
   'many-files',
   'restore-upgrade',
   'stopped-upgrade',

@@ -168,6 +168,7 @@ test('at 80 columns a service keeps its image, a volume its remark, and an error
   for (const [line, text] of [
     ['service ls', ContainerSpec.Image],
     ['volume ls', '(old copy)'],
+    ['volume ls', ' SIZE '],
     ['stack ps git', `\n    ERROR: "${Status.Err}"\n`],
   ]) {
     const screen = makeScreen(80);

@@ -46,7 +46,7 @@ export function define(command: Command, ctx: Context): void {
       const hasKept = rows.some(({ onNode }) => onNode?.KeptFor !== undefined);
       printList(ctx, columns(ctx.clock.now(), { hasBackups, hasKept, namesOwners }), rows, {
         format: options.format,
-        spare: ['DRIVER', 'CREATED', hasRemarks ? 'SIZE' : 'USED BY'],
+        spare: ['DRIVER', 'CREATED', ...(hasRemarks ? [] : ['USED BY'])],
       });
     });
 }

@@ -27,7 +27,7 @@ export function noteFirstStart(tx: Transaction, before: Task, task: Task): void 
   if (before.status.container?.firstStart?.state === 'cut') return;
   if (reported.isRepeated === true && tx.cluster()?.interruptedStarts?.every(isOther) === false) return;
   const { serviceName, slot, nodeId, meta } = task;
-  const start = { serviceName, slot, nodeId, source, firstStart, begunAt: meta.createdAt };
+  const start = { serviceName, slot, nodeId, source, firstStart, begunAt: meta.createdAt, cutAt: tx.now };
   change(tx, (starts) => [...starts.filter(isOther), start].slice(-interruptedStartsMax));
 }
 

@@ -3,6 +3,8 @@
 import type { BackupStatus } from '../backups/backup.ts';
 import type { DataPath } from '../networks/data-path.ts';
 import type { NodeNetwork } from '../node.ts';
+import type { FailingRoute } from '../routes/errors.ts';
+import type { MemoryKill } from '../services/memory-kill.ts';
 import type { ClusterSpec } from '../spec.ts';
 import type { StoreObject } from '../store-object.ts';
 import type { BindHome } from '../volumes/bind.ts';
@@ -80,6 +82,12 @@ export interface Cluster extends StoreObject {
   /** The interrupted first starts whose files have not been replaced, oldest first. */
   readonly interruptedStarts?: readonly InterruptedStart[];
   readonly volumeHolds?: readonly VolumeHold[];
+  /**
+   * This field and the next are not in the services, because a write there would look like a change
+   * to a deploy that is under way.
+   */
+  readonly failingRoutes?: readonly FailingRoute[];
+  readonly memoryKills?: readonly MemoryKill[];
 }
 
 /** The keys of encrypted networks. `manager/ca/network-keys.ts` replaces them. */

@@ -51,6 +51,8 @@ export interface InterruptedStart {
   readonly firstStart: Omit<FirstStart, 'state'>;
   /** When its task was created, ms since the epoch. */
   readonly begunAt: number;
+  /** When the leader heard of the interruption, ms since the epoch. */
+  readonly cutAt: number;
   /** A user has chosen to keep the files, so they fail no deploy. */
   readonly isAccepted?: true;
 }

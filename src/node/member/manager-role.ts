@@ -29,6 +29,7 @@ import type { StoredIdentity } from '../../pki/stored-identity.ts';
 import type { GrpcDialer } from '../../rpc/client.ts';
 import type { Group, RaftJoinResponse, Route } from '../../rpc/port.ts';
 import type { ProblemSource } from '../../worker/executor/port.ts';
+import type { WithSpareRoom } from '../../worker/system/full-disk.ts';
 import { explainDamage } from '../recovery/disk-errors.ts';
 import { Backups } from '../recovery/state-files.ts';
 import { Autolock } from './autolock.ts';
@@ -43,6 +44,7 @@ export interface ManagerRoleOptions {
   readonly blobs?: BlobStore | undefined;
   readonly route?: Route;
   readonly internet?: Internet;
+  readonly withSpareRoom?: WithSpareRoom;
   /** Gets a certificate with the role that the managers desire now. */
   readonly renewCertificate: () => Promise<void>;
   /** Queues `work` behind pending changes. Skips it once the membership has ended. */

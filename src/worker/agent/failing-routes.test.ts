@@ -17,8 +17,9 @@ test.each([
 ])('a route that %s', async (_, samples, reported) => {
   const clock = new HandClock();
   let counts = answerCounts(() => 1000);
-  const sites = () => [{ host: 'a.test', routes: [{ path: '/x', serviceId: 'web' }] }];
-  const routes = new FailingRoutes({ clock, sites, answers: async () => ({ 'a.test/x': counts }) });
+  const sites = new Map([['a.test', { host: 'a.test', routes: [{ path: '/x', serviceId: 'web' }] }]]);
+  const state = () => ({ sites, tasks: new Map([['t', { serviceId: 'web', active: true }]]) });
+  const routes = new FailingRoutes({ clock, state, answers: async () => ({ 'a.test/x': counts }), send() {} });
   const reports: number[] = [];
   routes.onProblems(() => reports.push(routes.problems().length));
   routes.start();
@@ -33,7 +34,7 @@ test.each([
 
 test('a further session adds no timer', () => {
   const clock = new HandClock();
-  const routes = new FailingRoutes({ clock, sites: () => [], answers: async () => ({}) });
+  const routes = new FailingRoutes({ clock, state: () => undefined, answers: async () => ({}), send() {} });
   routes.start();
   routes.start();
   expect(clock.timers).toBe(1);

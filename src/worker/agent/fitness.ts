@@ -116,8 +116,12 @@ export class Fitness implements ProblemSource {
       return unfit('runtime', 'containerd does not answer (see "journalctl -u containerd")');
     if (this.#misses.disk > missesMax.disk)
       return unfit('disk', `the disk of ${this.#unwritten ?? 'its data or images'} hangs or takes no writes`);
-    const shortage = this.#disks.map((disk) => findShortage(disk, this.#hasRefusedPull)).find(Boolean);
-    return shortage === undefined ? undefined : unfit('room', shortage);
+    for (const disk of this.#disks) {
+      const shortage = findShortage(disk, this.#hasRefusedPull);
+      const { path, hasImages } = disk;
+      if (shortage !== undefined) return { ...unfit('room', shortage), disk: { path, hasImages } };
+    }
+    return undefined;
   }
 }
 

@@ -76,7 +76,11 @@ test('without a leader nothing goes; the node warns until there is space', async
   node.hasLeader = false;
   expect(await node.leftAfter(1)).toEqual(['a']);
   expect(node.collector.problems()).toEqual([
-    { kind: 'disk', message: expect.stringContaining('the disk of /data is 93% full') },
+    {
+      kind: 'disk',
+      message: expect.stringContaining('the disk of /data is 93% full'),
+      disk: { path: '/data', hasImages: true },
+    },
   ]);
   node.hasLeader = true;
   expect(await node.leftAfter(60_000)).toEqual([]);

@@ -7,6 +7,7 @@ import type { Cancel, Clock } from '../../lib/clock.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
+import { sameSpec } from '../../model/equal.ts';
 import { type DiskRoom, freePercent, fullBelowPercent, shortBelowPercent } from '../../model/images/blob-store.ts';
 import type { AgentMessage, AssignedTask } from '../../model/messages/assignment.ts';
 import { type ImageFacts, type ImageInventory, imagesMax } from '../../model/messages/image.ts';
@@ -34,7 +35,7 @@ export class ImageCollector implements ProblemSource {
   readonly #queue = new SerialQueue();
   #ageCheckAt = 0;
   #disks: readonly DiskSpace[] = [];
-  #warnings: readonly string[] = [];
+  #warnings: readonly NetworkProblem[] = [];
   #changed = () => {};
   /** Cancels the next check. Undefined while the collector is stopped. */
   #cancel: Cancel | undefined;
@@ -56,7 +57,7 @@ export class ImageCollector implements ProblemSource {
   }
 
   problems(): readonly NetworkProblem[] {
-    return this.#warnings.map((message) => ({ kind: 'disk', message }));
+    return this.#warnings;
   }
 
   /** Returns the room on the fullest disk, as of the last check. */
@@ -150,9 +151,9 @@ export class ImageCollector implements ProblemSource {
     const disks = await this.#options.images.disks();
     this.#disks = disks;
     const warnings = disks.filter((disk) => freePercent(disk) < fullBelowPercent).map(lowDiskWarning);
-    if (warnings.join() !== this.#warnings.join()) {
+    if (!sameSpec(warnings, this.#warnings)) {
       this.#warnings = warnings;
-      for (const warning of warnings) this.#options.log.warn(warning);
+      for (const { message } of warnings) this.#options.log.warn(message);
       this.#changed();
     }
     return disks.some((disk) => disk.hasImages && freePercent(disk) < shortBelowPercent) ? 'short' : 'enough';
@@ -163,7 +164,8 @@ export class ImageCollector implements ProblemSource {
  * Words the warning of a full disk. It uses whole percent, because each new text is a write to the
  * store.
  */
-function lowDiskWarning({ path, freeBytes, totalBytes }: DiskSpace): string {
+function lowDiskWarning({ path, freeBytes, totalBytes, hasImages }: DiskSpace): NetworkProblem {
   const percent = Math.floor((100 * (totalBytes - freeBytes)) / totalBytes);
-  return `the disk of ${path} is ${percent}% full, and tasks fail when it is full: free some space (see "tscluster volume ls", "tscluster image ls", and for files inside containers "A disk is full" in the runbook)`;
+  const message = `the disk of ${path} is ${percent}% full, and tasks fail when it is full`;
+  return { kind: 'disk', message, disk: { path, hasImages } };
 }

@@ -7,8 +7,11 @@ import { basename, dirname, join } from 'node:path';
 import type { DiskRoom } from '../../model/messages/node-request.ts';
 import { isVolumeName } from '../../model/values/volume-options.ts';
 import { isMissing, removeTree } from '../system/files.ts';
+import { isDiskFull } from '../system/full-disk.ts';
 import { measureRoom } from './confined.ts';
 import { mountTable } from './mount-table.ts';
+
+const spareBytes = 256 * 1024;
 
 /** Lists the names of the volumes that have a disk of their own. */
 export async function listVolumesOnOwnDisks(directory: string): Promise<readonly string[]> {
@@ -23,6 +26,27 @@ export async function listVolumesOnOwnDisks(directory: string): Promise<readonly
 /** Returns the volume's folder if that is a disk of its own, and otherwise `directory`. */
 export async function findDisk(directory: string, name: string): Promise<string> {
   return (await listVolumesOnOwnDisks(directory)).includes(name) ? join(directory, name) : directory;
+}
+
+/**
+ * Sets room aside on the volume's own disk, if it has one, for the mark that it needs to leave that
+ * disk. The daemon's spare room is on another.
+ */
+export async function setRoomAside(directory: string, name: string): Promise<void> {
+  if ((await findDisk(directory, name)) === directory) return;
+  // The file may exist, and a disk that is full must not keep a task from starting.
+  await writeFile(join(directory, name, 'spare'), Buffer.alloc(spareBytes), { flag: 'wx' }).catch(() => {});
+}
+
+/** Runs a write, and repeats it without the file of `setRoomAside` if the disk is full. */
+export async function writeWithOwnRoom(directory: string, name: string, write: () => Promise<void>): Promise<void> {
+  try {
+    await write();
+  } catch (error) {
+    if (!isDiskFull(error)) throw error;
+    await removeTree(join(directory, name, 'spare'));
+    await write();
+  }
 }
 
 /** Whether a copy beside the volume's `_data` shares its blocks. One caller at a time may ask. */

@@ -4,7 +4,7 @@
 # no device and runs no code. confined.ts starts this in a mount namespace of its own.
 #
 # Arguments: FOLDER   has `_data`; the command runs in it
-#            SOCKET   the daemon's, in FOLDER, which becomes descriptor 3; may be empty
+#            SOCKET   the daemon's, which becomes descriptor 3; may be empty
 #            SOURCE   another volume's files, which appear read-only in `source/_data`; may be empty
 #            COMMAND...
 use strict;
