@@ -11,9 +11,15 @@ import { parseTime } from './query.ts';
 /** Values of one key are alternatives. All keys must match. */
 export class Filters {
   readonly #values: ReadonlyMap<string, readonly string[]>;
+  readonly #sets = new Map<string, ReadonlySet<string>>();
+  readonly #prefixes = new Map<string, (text: string) => boolean>();
 
   constructor(values: ReadonlyMap<string, readonly string[]>) {
     this.#values = values;
+    for (const [key, given] of values) {
+      this.#sets.set(key, new Set(given));
+      this.#prefixes.set(key, matchPrefixes(given));
+    }
   }
 
   has(key: string): boolean {
@@ -31,11 +37,11 @@ export class Filters {
   }
 
   exact(key: string, actual: string): boolean {
-    return this.any(key, (value) => value === actual);
+    return this.#sets.get(key)?.has(actual) ?? true;
   }
 
   prefix(key: string, actual: string): boolean {
-    return this.any(key, (value) => actual.startsWith(value));
+    return this.#prefixes.get(key)?.(actual) ?? true;
   }
 
   /** Whether `labels` has every label that the filter gives, each as `k` or `k=v`. */
@@ -78,6 +84,13 @@ export class Filters {
     const words = this.get(key).flatMap((value) => (value === '' ? [] : [value.toLowerCase()]));
     return (actual) => words.length === 0 || words.includes(actual);
   }
+}
+
+/** Makes a test for these beginnings whose cost does not grow with their number. */
+export function matchPrefixes(prefixes: readonly string[]): (text: string) => boolean {
+  const known = new Set(prefixes);
+  const lengths = [...new Set(prefixes.map(({ length }) => length))];
+  return (text) => lengths.some((length) => length <= text.length && known.has(text.slice(0, length)));
 }
 
 function hasLabel(labels: Readonly<Record<string, string>>, wanted: string): boolean {

@@ -12,6 +12,12 @@ export function params(request: FastifyRequest, name: string): readonly string[]
   return [value].flat().filter((one) => typeof one === 'string');
 }
 
+/** Reads a parameter whose values are joined by commas. Returns undefined if it is absent or empty. */
+export function listParam(request: FastifyRequest, name: string): readonly string[] | undefined {
+  const text = param(request, name);
+  return text === '' ? undefined : text.split(',');
+}
+
 /**
  * Reads a boolean parameter by Docker's rule: every value is true except "", 0, no, false and none.
  */

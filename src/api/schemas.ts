@@ -100,7 +100,7 @@ type CaConfigBody = Partial<ClusterSpec['CAConfig']> & {
 
 export type PartialClusterSpec = ClusterChanges & { readonly CAConfig?: CaConfigBody };
 
-export const planBody = object<PlanRequest>({
+export const planBody = object<Omit<PlanRequest, 'stack'>>({
   removedServices: list(string),
   networks: list(networkSpec),
   secrets: list(secretSpec),

@@ -1,4 +1,5 @@
 import type { ApiRouteLog, ApiRoutes } from '../model/messages/routes.ts';
+import { joinValues } from './request.ts';
 import type { Transport } from './transport.ts';
 
 interface RequestFilter {
@@ -11,6 +12,14 @@ interface RequestFilter {
   readonly slowerThanMs?: number | undefined;
 }
 
+/** The services whose routes to list. The list may have further routes. */
+export interface RouteSelection {
+  /** Their names or ids. */
+  readonly services?: readonly string[];
+  /** They have a route at one of these hosts. */
+  readonly hosts?: readonly string[];
+}
+
 export class RoutesClient {
   readonly #http: Transport;
 
@@ -19,8 +28,9 @@ export class RoutesClient {
   }
 
   /** Lists the routes. With `answers`, the manager asks every proxy node. */
-  list({ answers = false } = {}): Promise<ApiRoutes> {
-    return this.#http.json('GET', '/tscluster/routes', { query: { answers: String(answers) } });
+  list({ answers = false, services, hosts }: RouteSelection & { readonly answers?: boolean } = {}): Promise<ApiRoutes> {
+    const query = { answers: String(answers), services: joinValues(services), hosts: joinValues(hosts) };
+    return this.#http.json('GET', '/tscluster/routes', { query });
   }
 
   /**

@@ -19,6 +19,8 @@ const pauseMaxMs = 10_000;
 export class Shell {
   /** The working directory, for stack files. */
   readonly dir = mkdtempSync(join(tmpdir(), 'tsc-sim-'));
+  /** Called whenever a command begins a pause, as between two looks of a wait. */
+  onPause?: () => void;
   readonly #world: World;
   readonly #accessId: string | undefined;
 
@@ -82,9 +84,12 @@ export class Shell {
       now: () => clock.now() + this.#world.skewOf(this.host.name),
       monotonic: () => clock.monotonic(),
       defer: (act) => void setImmediate().then(act),
-      timer(delayMs, act) {
+      timer: (delayMs, act) => {
         const wait = {};
-        if (delayMs < pauseMaxMs) waits.add(wait);
+        if (delayMs < pauseMaxMs) {
+          waits.add(wait);
+          this.onPause?.();
+        }
         const cancel = clock.timer(delayMs, () => (waits.delete(wait), act()));
         return () => (waits.delete(wait), cancel());
       },

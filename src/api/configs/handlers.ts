@@ -6,6 +6,7 @@ import type { ClusterView } from '../../model/view.ts';
 import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
 import { jsonArray, memoJson } from '../cache.ts';
+import { findFiles } from '../candidates.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { parseFilters } from '../filters.ts';
 import { flag, param, pathId, versionParam } from '../query.ts';
@@ -57,7 +58,7 @@ export function addConfigHandlers(app: FastifyInstance, context: ApiContext): vo
 function listConfigs(view: ClusterView, text: string): string {
   const filters = parseFilters(text, filterKeys);
   const items: string[] = [];
-  for (const config of view.list('config')) {
+  for (const config of findFiles(view, 'config', filters)) {
     const { Name, Labels } = config.spec;
     const matches =
       config.replacedAt === undefined &&

@@ -1,6 +1,9 @@
 /** Which images a name or the filters of `docker images` stand for. */
+
 import type { Clock } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
+import type { ClusterImageRow } from '../../model/messages/cluster-images.ts';
+import { digestIn, tagOf } from '../../model/releases/image-pin.ts';
 import { canonicalName, parseImageReference, shownImageName } from '../../model/values/image-reference.ts';
 import { type Filters, untilFilter } from '../filters.ts';
 import { patternMatcher, wildcardPattern } from '../patterns.ts';
@@ -70,4 +73,20 @@ export function isListedAs({ RepoTags, RepoDigests }: ImageDocument, name: strin
   const { repository, tag, digest } = shownImageName(name);
   if (tag !== undefined) return RepoTags.includes(`${repository}:${tag}`);
   return digest === undefined || RepoDigests.includes(`${repository}@${digest}`);
+}
+
+/** Selects the kept images that share a digest or a repository with one of the references. */
+export function selectAlike(
+  rows: readonly ClusterImageRow[],
+  references: readonly string[],
+): readonly ClusterImageRow[] {
+  const getRepository = (reference: string): string => tagOf(reference).replace(/:[^/:]*$/, '');
+  const [digests, repositories] = [new Set(references.map(digestIn)), new Set(references.map(getRepository))];
+  return rows.filter(
+    ({ digest, repository, names, standsFor = [] }) =>
+      digests.has(digest) ||
+      [repository, ...names, ...standsFor.map(({ name }) => name)].some((name) =>
+        repositories.has(getRepository(name)),
+      ),
+  );
 }

@@ -6,6 +6,7 @@ import type { ClusterView } from '../../model/view.ts';
 import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
 import { jsonArray, memoJson, withMember } from '../cache.ts';
+import { findByIds } from '../candidates.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
 import { type Filters, parseFilters } from '../filters.ts';
 import { flag, param, pathId, versionParam } from '../query.ts';
@@ -81,7 +82,7 @@ function listNodes(view: ClusterView, members: readonly RaftMemberInfo[], text: 
   const hasRole = filters.words('role', (role) => ['manager', 'worker'].includes(role));
   const hasMembership = filters.words('membership', (membership) => ['accepted', 'pending'].includes(membership));
   const items: string[] = [];
-  for (const node of view.list('node')) {
+  for (const node of findByIds(view, 'node', filters)) {
     if (hasRole(node.spec.Role) && hasMembership('accepted') && matches(node, filters))
       items.push(render(node, members));
   }

@@ -7,6 +7,7 @@ import { controlOf } from '../access/rights.ts';
 import { prepareBackupSecret } from '../backups/handlers.ts';
 import { decodeBody } from '../body.ts';
 import { jsonArray, memoJson } from '../cache.ts';
+import { findFiles } from '../candidates.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { parseFilters } from '../filters.ts';
 import { flag, param, pathId, versionParam } from '../query.ts';
@@ -67,7 +68,7 @@ export function addSecretHandlers(app: FastifyInstance, context: ApiContext): vo
 function listSecrets(view: ClusterView, text: string): string {
   const filters = parseFilters(text, filterKeys);
   const items: string[] = [];
-  for (const secret of view.list('secret')) {
+  for (const secret of findFiles(view, 'secret', filters)) {
     const { Name, Labels } = secret.spec;
     const matches =
       secret.replacedAt === undefined &&

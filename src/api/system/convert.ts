@@ -40,10 +40,16 @@ export function convertVersion(info: NodeInfo, version: string) {
   };
 }
 
-export function convertInfo(context: ApiContext, info: NodeInfo, backend: ManagerBackend | undefined) {
+export function convertInfo(
+  context: ApiContext,
+  info: NodeInfo,
+  backend: ManagerBackend | undefined,
+  hasWarnings: boolean,
+) {
   const { running, stopped } = info.containers;
   // A limited access gets no warnings, because they may be about any stack.
-  const warnings = context.limited ? [] : infoProblems(info, backend, context.clock.now()).map(({ text }) => text);
+  const warnings =
+    context.limited || !hasWarnings ? [] : infoProblems(info, backend, context.clock.now()).map(({ text }) => text);
   const { defaultRuntime = 'runc' } = info.runtime;
   return {
     ID: info.nodeId,

@@ -1,6 +1,6 @@
 /** Resolves an image reference among the pushed images, else at its registry. */
 import type { FastifyInstance } from 'fastify';
-import { defined } from '../../lib/defined.ts';
+import { defined, nonEmpty } from '../../lib/defined.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { ServiceDistribution } from '../../model/messages/distribution.ts';
@@ -8,7 +8,7 @@ import { parseRegistryAuth, registryAuthFor } from '../../model/services/registr
 import { pushedImage } from '../../tasks/images/cluster-images.ts';
 import { checkMayWrite } from '../access/limited.ts';
 import { type ApiContext, freshView } from '../context.ts';
-import { param, pathId } from '../query.ts';
+import { listParam, param, pathId } from '../query.ts';
 
 export function addDistributionHandlers(app: FastifyInstance, context: ApiContext): void {
   const { respond, failedLookups } = context;
@@ -35,17 +35,23 @@ export function addDistributionHandlers(app: FastifyInstance, context: ApiContex
   // This lookup uses the service's stored login. That gives no new right: whoever may change the
   // service can already have its nodes pull any image with that login.
   app.get('/tscluster/services/:id/distribution', async (request, reply) => {
-    const service = lookup(freshView(context), 'service', pathId(request));
+    const view = freshView(context);
+    const service = lookup(view, 'service', pathId(request));
     checkMayWrite(context);
     const image = param(request, 'image');
     const auth = registryAuthFor(service, image);
-    if (auth === undefined) return respond.json(reply, { StoredLogin: 'absent' } satisfies ServiceDistribution);
+    const peers = (listParam(request, 'peers') ?? []).flatMap((id) => view.get('service', id) ?? []);
+    const same = nonEmpty({
+      SameLogin: peers.flatMap((peer) => (registryAuthFor(peer, image) === auth ? peer.id : [])),
+    });
+    if (auth === undefined)
+      return respond.json(reply, { StoredLogin: 'absent', ...same } satisfies ServiceDistribution);
     const answer = await resolve(context, image, auth).catch((error: unknown): ServiceDistribution => {
       // The registry's message is not passed on, because it may quote the login.
       if (isRefusal(error)) return { StoredLogin: 'refused' };
       throw error;
     });
-    return respond.json(reply, answer);
+    return respond.json(reply, { ...answer, ...same });
   });
 }
 

@@ -1,6 +1,7 @@
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { ClusterError } from '../../lib/errors.ts';
 import { type ApiContext, manager } from '../context.ts';
+import { param } from '../query.ts';
 import { convertInfo, convertVersion, swarmHeader } from './convert.ts';
 
 export function addSystemHandlers(app: FastifyInstance, context: ApiContext): void {
@@ -19,8 +20,9 @@ export function addSystemHandlers(app: FastifyInstance, context: ApiContext): vo
   app.get('/_ping', (_request, reply) => ping(reply).send('OK'));
 
   app.get('/version', (_request, reply) => respond.json(reply, convertVersion(node.info(), context.version)));
-  app.get('/info', (_request, reply) => {
-    return respond.json(reply, convertInfo(context, node.info(), node.manager()));
+  app.get('/info', (request, reply) => {
+    const hasWarnings = param(request, 'warnings') !== 'false';
+    return respond.json(reply, convertInfo(context, node.info(), node.manager(), hasWarnings));
   });
 
   app.get('/tscluster/health', (_request, reply) => {

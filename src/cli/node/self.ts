@@ -7,7 +7,7 @@ import { invalid } from '../../lib/errors.ts';
  */
 export async function resolveNode(client: Client, name: string): Promise<string> {
   if (name !== 'self') return name;
-  const id = (await client.info()).Swarm.NodeID;
+  const id = (await client.info({ warnings: false })).Swarm.NodeID;
   if (client.address !== client.addresses[0])
     throw invalid(
       `"self" is the node of the first address, but ${formatAddress(client.address)} has answered: use the node's name`,

@@ -1,6 +1,7 @@
 /** The task tables of `service ps`, `node ps` and `stack ps`. */
 
 import type { ApiNode, ApiService, ApiTask } from '../../client/index.ts';
+import { inParts } from '../../client/request.ts';
 import { capitalize, printableLines } from '../../lib/text.ts';
 import { isServer } from '../../model/routes/routing.ts';
 import { isJobSpec } from '../../model/services/job.ts';
@@ -10,6 +11,7 @@ import { displayName, taskName } from '../../tasks/name.ts';
 import { isOnNode } from '../../tasks/task.ts';
 import type { Context } from '../context.ts';
 import { readTask } from '../read-task.ts';
+import { listNodesOf } from '../service/wait/read-services.ts';
 import { outputLines } from './explain.ts';
 import { type Column, printList } from './table.ts';
 import { naturally, shortId } from './text.ts';
@@ -55,7 +57,7 @@ export async function printTasks(
   options: TaskListOptions & { readonly fullIds?: boolean },
   known?: Referents,
 ): Promise<void> {
-  const referents = options.resolve ? (known ?? (await fetchReferents(ctx))) : { services: [], nodes: [] };
+  const referents = options.resolve ? (known ?? (await fetchReferents(ctx, tasks))) : { services: [], nodes: [] };
   const rows = rowsOf(tasks, referents);
   if (options.quiet === true) {
     for (const { task } of rows) {
@@ -97,9 +99,13 @@ async function printFailures(ctx: Context, rows: readonly Row[], { services }: R
   }
 }
 
-async function fetchReferents(ctx: Context): Promise<Referents> {
+async function fetchReferents(ctx: Context, tasks: readonly ApiTask[]): Promise<Referents> {
   const client = await ctx.client();
-  const [services, nodes] = await Promise.all([client.services.list({}, { status: true }), client.nodes.list()]);
+  const ids = tasks.map(({ ServiceID }) => ServiceID);
+  const [services, nodes] = await Promise.all([
+    inParts(ids, (id) => client.services.list({ id }, { status: true })),
+    listNodesOf(client, tasks),
+  ]);
   return { services, nodes };
 }
 

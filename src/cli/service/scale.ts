@@ -10,7 +10,8 @@ import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
 import { printServiceWarning } from '../output/warnings.ts';
 import { isStalled, type Target as WaitTarget } from './wait/outcome.ts';
-import { addTimeoutOption, type WaitOptions, waitForServices, withStatus } from './wait/progress.ts';
+import { addTimeoutOption, type WaitOptions, waitForServices } from './wait/progress.ts';
+import { withStatus } from './wait/read-services.ts';
 
 interface Options extends WaitOptions {
   readonly detach?: boolean;

@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
-import type { ApiService, ApiVolume, Client } from '../../client/index.ts';
+import type { ApiService, ApiTask, ApiVolume, Client } from '../../client/index.ts';
+import { inParts } from '../../client/request.ts';
 import { listed } from '../../lib/listed.ts';
 import { stopGraceMs } from '../../model/defaults.ts';
 import { stackLabel } from '../../model/services/labels.ts';
@@ -9,9 +10,11 @@ import type { Context } from '../context.ts';
 import { describeError, describeNotFound } from '../describe-error.ts';
 import { printWarnings } from '../output/warnings.ts';
 import { readNode, readTask } from '../read-task.ts';
+import { listNodesOf } from '../service/wait/read-services.ts';
 import { SlowStops } from '../service/wait/slow-stops.ts';
 import { declaresVolume, keepMountingSlots, mountsVolume } from '../volume/mounting-slots.ts';
 import { retryWhile, timeLimit, timeoutOption, WaitEnded, waitUntil } from '../waiting.ts';
+import { listVolumesOf } from './volumes.ts';
 
 export function define(command: Command, ctx: Context): void {
   command
@@ -30,7 +33,6 @@ export function define(command: Command, ctx: Context): void {
  * nanoseconds.
  */
 const detachedTimeout = 30e9;
-/** The interval between polls, each of which lists all tasks. */
 const pollMs = 500;
 
 interface Options {
@@ -87,11 +89,10 @@ async function removeStack(ctx: Context, stack: string, { detach, timeout, volum
 /** Makes a function that names the tasks of these removed services which are slow to stop. */
 function createStopTeller(ctx: Context, client: Client, services: readonly ApiService[]): () => Promise<void> {
   const stops = new SlowStops(ctx, services);
-  const ids = new Set(services.map(({ ID }) => ID));
   return async () => {
     // This is only a hint, so a failure to get it must not end the wait.
-    const tasks = await client.tasks.list({ 'desired-state': ['remove'] }).catch(() => []);
-    const { lines } = await stops.report(tasks.filter(({ ServiceID }) => ids.has(ServiceID)));
+    const tasks = await listLeftTasks(client, services).catch(() => []);
+    const { lines } = await stops.report(tasks);
     for (const line of lines) ctx.stderr.write(`${line}\n`);
   };
 }
@@ -130,22 +131,28 @@ async function findVolumes(
   stack: string,
   services: readonly ApiService[],
 ): Promise<{ own: readonly Removal[]; kept: readonly string[] }> {
-  const [labelled, all, everyService] = await Promise.all([
+  const specs = services.map(({ Spec }) => Spec);
+  const keptNames = services.flatMap(({ TsCluster }) => TsCluster?.KeptVolumes ?? []).map(({ Name }) => Name);
+  const [labelled, all] = await Promise.all([
     client.volumes.list({ label: [`${stackLabel}=${stack}`] }),
-    client.volumes.list(),
-    client.services.list(),
+    listVolumesOf(client, specs, keptNames),
   ]);
   // The next stack of this name would wait for a volume that was lost with a removed node.
   const lost = (all.Lost ?? []).filter(({ Name, Slots }) => services.some((one) => declaresVolume(one, Name, Slots)));
   const names = [...new Set([...(labelled.Volumes ?? []), ...lost].map(({ Name }) => Name))];
-  const others = everyService.filter(({ Spec }) => Spec.Labels[stackLabel] !== stack);
-  const kept = (all.Volumes ?? [])
-    .filter((volume) => !names.includes(volume.Name) && listUsers(volume, services).length > 0)
-    .map((volume) => {
-      const users = listUsers(volume, others);
-      const when = users.length === 0 ? '' : ` once it is no longer used by ${listed(users)}`;
-      return `volume ${volume.Name} stays, because the stack has not created it. To delete it with its files${when}, run "tscluster volume rm ${volume.Name}"`;
-    });
+  const staying = (all.Volumes ?? []).filter(
+    (volume) => !names.includes(volume.Name) && listUsers(volume, services).length > 0,
+  );
+  const sharing = await inParts(
+    staying.map(({ Name }) => Name),
+    (part) => client.services.listUsers('volume', part),
+  );
+  const others = sharing.filter(({ Spec }) => Spec.Labels[stackLabel] !== stack);
+  const kept = staying.map((volume) => {
+    const users = listUsers(volume, others);
+    const when = users.length === 0 ? '' : ` once it is no longer used by ${listed(users)}`;
+    return `volume ${volume.Name} stays, because the stack has not created it. To delete it with its files${when}, run "tscluster volume rm ${volume.Name}"`;
+  });
   return { own: names.map((name) => ({ kind: 'volume', name, remove: () => client.volumes.remove(name, {}) })), kept };
 }
 
@@ -157,17 +164,16 @@ function listUsers({ Name, Status }: ApiVolume, services: readonly ApiService[])
     .map(({ Spec }) => Spec.Name);
 }
 
-/**
- * Whether a task of these removed services has yet to end, on a node that is not down. Filters by
- * service or label no longer find such a task.
- */
-async function mayRun(client: Client, services: readonly ApiService[]): Promise<boolean> {
+/** Lists the tasks of removed services, which filters by service or label no longer find. */
+async function listLeftTasks(client: Client, services: readonly ApiService[]): Promise<readonly ApiTask[]> {
   const ids = new Set(services.map(({ ID }) => ID));
-  const tasks = (await client.tasks.list())
-    .filter(({ ServiceID }) => ids.has(ServiceID))
-    .map(readTask)
-    .filter(({ status }) => !isTerminal(status.state));
-  if (tasks.length === 0) return false;
-  const nodes = new Map((await client.nodes.list()).map((node) => [node.ID, readNode(node)]));
-  return tasks.some((task) => !isLost(task, nodes.get(task.nodeId)));
+  const prefixes = services.map(({ Spec }) => `${Spec.Name}.`);
+  return (await inParts(prefixes, (name) => client.tasks.list({ name }))).filter(({ ServiceID }) => ids.has(ServiceID));
+}
+
+/** Whether a task of these removed services has yet to end, on a node that is not down. */
+async function mayRun(client: Client, services: readonly ApiService[]): Promise<boolean> {
+  const tasks = (await listLeftTasks(client, services)).filter((task) => !isTerminal(readTask(task).status.state));
+  const nodes = new Map((await listNodesOf(client, tasks)).map((node) => [node.ID, readNode(node)]));
+  return tasks.map(readTask).some((task) => !isLost(task, nodes.get(task.nodeId)));
 }

@@ -55,7 +55,7 @@ export async function project(files: Files) {
         cwd: self.cwd,
         async createClient(endpoint) {
           const client = createClient(endpoint);
-          if (self.volumes !== undefined) client.volumes.list = async () => ({ Volumes: self.volumes ?? [] });
+          if (self.volumes !== undefined) client.volumes.listAbout = async () => ({ Volumes: self.volumes ?? [] });
           return Object.assign(client, {
             findPaths: async () => self.nodes,
           });

@@ -69,7 +69,7 @@ test.each([
 ])('before it waits for a service whose update is %s, it says that the restore is done: %s', async (State, isSaid) => {
   daemon.on('GET', /jobs\/forced$/, () => ({ ...job, Services: ['db'] }));
   daemon.on('GET', /services\/db$/, () => ({ Spec: { Labels: {} }, ServiceStatus: {}, UpdateStatus: { State } }));
-  daemon.on('GET', /nodes$/, () => fail(400, 'the wait has begun'));
+  daemon.on('GET', /tasks$/, () => fail(400, 'the wait has begun'));
   const { stderr } = await daemon.run(['volume', 'restore', '-f', 'data']);
   expect(stderr).toContain('the wait has begun');
   expect(stderr.startsWith('The restore is complete. The update of db had stalled')).toBe(isSaid);

@@ -7,7 +7,8 @@ import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { createWarner } from '../output/warnings.ts';
 import { isStalled, type Target } from '../service/wait/outcome.ts';
-import { addTimeoutOption, type WaitOptions, waitForServices, withStatus } from '../service/wait/progress.ts';
+import { addTimeoutOption, type WaitOptions, waitForServices } from '../service/wait/progress.ts';
+import { withStatus } from '../service/wait/read-services.ts';
 
 interface Options extends WaitOptions {
   readonly all?: true;

@@ -14,4 +14,6 @@ export interface ServiceDistribution extends ApiDistribution {
    * it.
    */
   readonly StoredLogin?: 'absent' | 'refused';
+  /** The ids of those peers in the request for which the answer holds too: they have the same login. */
+  readonly SameLogin?: readonly string[];
 }

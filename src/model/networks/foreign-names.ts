@@ -3,6 +3,7 @@
  * stack. Pure.
  */
 
+import { groupBy } from '../../lib/group-by.ts';
 import { stackLabel } from '../services/labels.ts';
 import type { ServiceSpec } from '../spec.ts';
 import type { IdleAlias } from './aliases.ts';
@@ -30,25 +31,45 @@ export function listForeignNames(
   idleAliases: readonly IdleAlias[] = [],
 ): readonly ForeignName[] {
   const idle = new Set(idleAliases.map(({ serviceName, networkId, alias }) => `${serviceName} ${networkId} ${alias}`));
-  const owners = new Map<string, ServiceSpec[]>();
-  for (const spec of specs)
-    for (const { Target, Aliases = [] } of networksOf(spec))
-      for (const alias of Aliases.filter((one) => !idle.has(`${spec.Name} ${Target} ${one}`)))
-        owners.set(`${Target} ${alias}`, [...(owners.get(`${Target} ${alias}`) ?? []), spec]);
+  const uses = specs.flatMap((spec) =>
+    networksOf(spec).flatMap(({ Target, Aliases = [] }) => Aliases.map((alias) => ({ spec, network: Target, alias }))),
+  );
+  const owners = groupBy(
+    uses.filter(({ spec, network, alias }) => !idle.has(`${spec.Name} ${network} ${alias}`)),
+    ({ network, alias }) => `${network} ${alias}`,
+  );
   const ownersOn = (network: string, name: string) => owners.get(`${network} ${name}`) ?? [];
+  // Only a name that two stacks have can mislead, on a network where they meet. Leaving out the
+  // rest keeps the work from growing with the square of a stack.
+  const contested = [...groupBy(uses, ({ alias }) => alias).values()]
+    .filter((all) => listStacks(all).length > 1)
+    .flat();
+  const named = new Set(contested.map(({ spec }) => spec));
+  const byStack = groupBy(
+    specs.filter((spec) => named.has(spec)),
+    (spec) => stackOf(spec) ?? '',
+  );
+  const stacksOn = new Map(
+    [...groupBy(uses, ({ network }) => network)].map(([network, all]) => [network, listStacks(all)]),
+  );
   return askers.flatMap((asker) => {
     const networks = networksOf(asker).map(({ Target }) => Target);
-    const siblings = specs.filter((other) => other !== asker && stackOf(other) === stackOf(asker));
+    if (!networks.some((one) => stacksOn.get(one)?.some((stack) => stack !== stackOf(asker)))) return [];
+    const siblings = (byStack.get(stackOf(asker) ?? '') ?? []).filter((other) => other !== asker);
     return (stackOf(asker) === undefined ? [] : siblings).flatMap((meant) => {
       const shared = networksOf(meant).filter(({ Target }) => networks.includes(Target));
       return [...new Set(shared.flatMap(({ Aliases = [] }) => Aliases))].flatMap((name) => {
         const network = networks.find((one) => ownersOn(one, name).length > 0) ?? '';
-        const reached = ownersOn(network, name).find((other) => stackOf(other) !== stackOf(asker));
+        const reached = ownersOn(network, name).find(({ spec }) => stackOf(spec) !== stackOf(asker))?.spec;
         if (reached === undefined || usesFullName(asker, meant)) return [];
         return { asker: asker.Name, name, meant: meant.Name, reached: reached.Name, network };
       });
     });
   });
+}
+
+function listStacks(uses: readonly { readonly spec: ServiceSpec }[]): readonly (string | undefined)[] {
+  return [...new Set(uses.map(({ spec }) => stackOf(spec)))];
 }
 
 function usesFullName({ TaskTemplate: { ContainerSpec } }: ServiceSpec, { Name }: ServiceSpec): boolean {

@@ -3,6 +3,7 @@ import {
   hasCredentials,
   isUnusable,
   type Lookup,
+  type LookupClient,
   type LookupRequest,
   lookUpImage,
 } from '../../../client/images/lookup.ts';
@@ -31,8 +32,8 @@ export function needsLoginCheck({ service, login }: LookupRequest, mayAsk: boole
 }
 
 /** Makes a lookup that only checks a login. A registry that is slow counts as not answering. */
-export async function checkLogin(ctx: Context, request: LookupRequest): Promise<Lookup> {
-  const client = await ctx.client();
+export async function checkLogin(ctx: Context, request: LookupRequest, shared?: LookupClient): Promise<Lookup> {
+  const client = shared ?? (await ctx.client());
   const limit = new AbortController();
   const cancel = ctx.clock.timer(loginCheckMs, () => limit.abort());
   return lookUpImage(client, request, limit.signal).finally(cancel);

@@ -1,5 +1,6 @@
 /** Tells a waiting user of new tasks whose port stays closed. */
 import type { ApiTask } from '../../../client/index.ts';
+import { inParts } from '../../../client/request.ts';
 import { printable } from '../../../lib/text.ts';
 import { routesOf } from '../../../model/routes/routing.ts';
 import { describeClosedPort } from '../../../tasks/closed-port.ts';
@@ -52,9 +53,8 @@ export async function noteMovingSlots(
   const client = await ctx.client();
   const names = new Set(slots.map((slot) => parseSlot(slot).service));
   // This is only a hint, so a failure to get it must not end the wait.
-  const services = (await client.services.list().catch(() => [])).filter(
-    ({ Spec }) => names.has(Spec.Name) && routesOf(Spec).length > 0,
-  );
+  const listed = await inParts(names, (name) => client.services.list({ name })).catch(() => []);
+  const services = listed.filter(({ Spec }) => names.has(Spec.Name) && routesOf(Spec).length > 0);
   if (services.length === 0) return [];
   const tasks = await client.tasks.list({ service: services.map(({ ID }) => ID) }).catch(() => []);
   return tasks.flatMap((task) => {

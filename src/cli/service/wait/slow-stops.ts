@@ -1,5 +1,7 @@
 /** Tells the user which tasks a command waits for while they use their time for stopping. */
+
 import type { ApiService, ApiTask } from '../../../client/index.ts';
+import { inParts } from '../../../client/request.ts';
 import { groupBy } from '../../../lib/group-by.ts';
 import { listed } from '../../../lib/listed.ts';
 import { printable } from '../../../lib/text.ts';
@@ -12,6 +14,7 @@ import { isWanted } from '../../../tasks/task.ts';
 import type { Context } from '../../context.ts';
 import { shortId } from '../../output/text.ts';
 import { readTask } from '../../read-task.ts';
+import type { Reading } from './read-services.ts';
 
 /** Many programs ignore their stop signal, so a stop within the default period is no news. */
 const usualStopMs = 15_000;
@@ -44,15 +47,22 @@ export class SlowStops {
     this.#services = new Map(removed.map((service) => [service.ID, service]));
   }
 
+  /** Takes in one look, and reads in one request the tasks whose stop its services now await. */
+  async readAwaited(readings: readonly Reading[]): Promise<void> {
+    for (const { service } of readings) this.#services.set(service.ID, service);
+    const ids = readings.flatMap(({ tasks }) => listAwaitedIds(tasks)).filter((id) => !this.#awaited.has(id));
+    const client = await this.#ctx.client();
+    const found = await inParts(ids, (id) => client.tasks.list({ id })).catch(() => []);
+    for (const id of ids) this.#awaited.set(id, undefined);
+    for (const task of found) this.#awaited.set(task.ID, task);
+  }
+
   /**
    * Reports on the stops that keep these tasks from starting, or from being restarted. The leader
-   * bounds the first kind of wait.
+   * bounds the first kind of wait. Call `readAwaited` first.
    */
   async reportAwaited(tasks: readonly ApiTask[]): Promise<StopReport> {
-    const ids = [...new Set(tasks.flatMap(({ Status }) => Status.WaitsForStop ?? []))].slice(0, namesMax);
-    const client = await this.#ctx.client();
-    for (const id of ids)
-      if (!this.#awaited.has(id)) this.#awaited.set(id, await client.tasks.inspect(id).catch(() => undefined));
+    const ids = listAwaitedIds(tasks);
     const { lines } = await this.report(ids.flatMap((id) => this.#awaited.get(id) ?? []));
     const hidden = ids.filter((id) => this.#awaited.get(id) === undefined && this.#takeIfDue(id, usualStopMs));
     const unhealthy = await this.report(tasks.filter((task) => this.#isFirstUnhealthy(task)));
@@ -109,6 +119,10 @@ export class SlowStops {
     this.#services.set(id, service);
     return service;
   }
+}
+
+function listAwaitedIds(tasks: readonly ApiTask[]): readonly string[] {
+  return [...new Set(tasks.flatMap(({ Status }) => Status.WaitsForStop ?? []))].slice(0, namesMax);
 }
 
 function hasTurnedUnhealthy({ Status }: ApiTask): boolean {

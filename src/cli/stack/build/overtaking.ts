@@ -1,6 +1,5 @@
 /** Stops a deploy that would undo what somebody has changed during its build. */
 import type { ApiRevision } from '../../../client/index.ts';
-import { isKind } from '../../../lib/errors.ts';
 import { printable } from '../../../lib/text.ts';
 import { isSameRelease } from '../../../model/releases/update.ts';
 import { stackLabel } from '../../../model/services/labels.ts';
@@ -10,7 +9,6 @@ import { getOriginalSpec, shortenCommit } from '../../../presentation/update-tex
 import type { Context } from '../../context.ts';
 import { CliError } from '../../failure.ts';
 import { ago } from '../../output/time.ts';
-import { inBatches } from '../deploy/batches.ts';
 import { type Deploy, type StackSource } from '../deploy/plan.ts';
 import { listSourceFolders } from './commits.ts';
 import { hashOf, isAncestor } from './git.ts';
@@ -26,13 +24,8 @@ interface Change {
 
 export async function readHistories(ctx: Context, stack: string): Promise<Histories> {
   const { services } = await ctx.client();
-  const read = (id: string): Promise<ApiRevision[]> =>
-    services.history(id).catch((error: unknown) => {
-      if (isKind(error, 'not_found')) return [];
-      throw error;
-    });
   const present = await services.list({ label: [`${stackLabel}=${stack}`] });
-  return new Map(await inBatches(present, async ({ ID }) => [ID, await read(ID)] as const));
+  return services.histories(present.map(({ ID }) => ID));
 }
 
 /**

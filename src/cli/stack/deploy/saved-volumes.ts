@@ -61,7 +61,9 @@ export async function adoptsVolume(ctx: Context, { operations }: Deploy): Promis
     one.kind === 'service' && one.action === 'new' ? listLocalVolumeNames(one.spec) : [],
   );
   if (names.length === 0) return false;
-  const listing = await limitWait(ctx, (await ctx.client()).volumes.list()).catch(() => undefined);
+  const listing = await limitWait(ctx, (await ctx.client()).volumes.listAbout({ prefixes: names })).catch(
+    () => undefined,
+  );
   return (listing?.Volumes ?? []).some(({ Name, Status }) => names.includes(Name) && (Status?.Nodes ?? []).length > 0);
 }
 
@@ -94,8 +96,10 @@ export function listLocalVolumeNames(spec: ServiceSpec, slot?: number): readonly
 
 /** Keeps the volumes whose files are nowhere, if the cluster has a repository. */
 async function filterAbsent(client: Client, added: readonly AddedVolume[]): Promise<readonly AddedVolume[]> {
-  if (backupSettings.backupTo.read((await client.info()).Swarm.Cluster?.Spec?.Labels) === '') return [];
-  const present = ((await client.volumes.list()).Volumes ?? []).filter(
+  if (backupSettings.backupTo.read((await client.info({ warnings: false })).Swarm.Cluster?.Spec?.Labels) === '')
+    return [];
+  const { Volumes } = await client.volumes.listAbout({ prefixes: added.map(({ name }) => name) });
+  const present = (Volumes ?? []).filter(
     ({ Status, Driver, Options }) =>
       (Status?.Nodes ?? []).length > 0 || Driver !== 'local' || Object.keys(Options ?? {}).length > 0,
   );
