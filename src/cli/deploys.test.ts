@@ -96,6 +96,23 @@ describe('what the allocator will lack is said at once', () => {
     expect(stderr).toContain(`app_n has ${count} addresses, and its tasks and virtual IPs need ${count + 1}`);
   });
 
+  test('addresses of the nodes, which tasks on the network of the host do not need', async () => {
+    const { deploy, run } = await cluster();
+    const onHost = '  h: { image: registry.test/x, network_mode: host, scale: 9 }\n';
+    const services = `${onHost}${on('m', 'a', 'scale: 200')}${on('n', 'b', 'scale: 54')}`;
+    expect((await deploy(`services:\n${services}networks: { m: , n: }`)).stderr).toMatch(
+      /^WILL FAIL .* app_b .* addresses for 253 containers, and the cluster would have 254 on 1 node: .*$/m,
+    );
+    expect((await run('service', 'scale', '-d', 'app_b=53')).stderr).toBe('');
+  });
+
+  test('addresses that a rollback needs', async () => {
+    const { deploy, run } = await cluster();
+    for (const scale of [253, 1]) await deploy(`services:\n${on('n', 'a', `scale: ${scale}`)}networks: { n: }`);
+    const { stderr } = await run('stack', 'rollback', '-d', '--to', '1', 'app');
+    expect(stderr.match(/app_a cannot start in full: network app_n has 253 addresses/g)).toHaveLength(1);
+  });
+
   test('a subnet of the pools', async () => {
     const { api, deploy } = await cluster();
     await api.node.store.transact((tx) => {

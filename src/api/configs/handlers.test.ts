@@ -23,6 +23,15 @@ describe('configs', () => {
     expect((await create(1_024_000)).body).toEqual({
       message: 'config data must be larger than 0 and less than 1024000 bytes',
     });
-    expect((await create(2_000_000)).status).toBe(413);
+    expect(await create(2_000_000)).toMatchObject({ status: 413, body: { message: expect.stringContaining('2 MiB') } });
+  });
+
+  test('a plan takes nine of the largest, and names its limit for ten', async () => {
+    const api = await TestApi.make();
+    const Data = Buffer.alloc(1_023_999, 'x').toString('base64');
+    const check = (length: number) =>
+      api.post('/tscluster/plan/check', { configs: Array.from({ length }, (_, at) => ({ Name: `c${at}`, Data })) });
+    expect((await check(9)).status).toBe(200);
+    expect((await check(10)).body['message']).toMatch(/limit is 12 MiB .* a third more .* several deploys/);
   });
 });

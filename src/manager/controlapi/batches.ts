@@ -1,5 +1,5 @@
 /**
- * Writes a command whose changes may not fit into one entry. A rehearsal first runs all its steps
+ * Writes a command whose changes may not fit into one entry. A dry run first tries all its steps
  * on a transaction that is never proposed, so that a refusal changes nothing. The batches then
  * follow each other in order. A command of one batch is as atomic as any transaction.
  */
@@ -14,7 +14,7 @@ import { warnOfHolds } from './services/hold-warnings.ts';
 
 /** The leader builds a batch in one turn of its event loop. */
 export const batchStepsMax = 50;
-/** Leaves room for what the objects gain between the rehearsal and the batch. */
+/** Leaves room for what the objects gain between the dry run and the batch. */
 const batchBytesMax = entryBytesMax / 3;
 
 /**
@@ -31,7 +31,7 @@ export interface Written {
 
 export async function writeInBatches(options: ControlApiOptions, steps: readonly Step[]): Promise<Written> {
   const { store } = options;
-  const batches = steps.length > 1 ? await rehearse(options, steps) : [steps];
+  const batches = steps.length > 1 ? await planBatches(options, steps) : [steps];
   const written: Written[] = [];
   for (const batch of batches) {
     const build = (tx: Transaction): Written => {
@@ -51,7 +51,7 @@ export async function writeInBatches(options: ControlApiOptions, steps: readonly
 }
 
 /** Tries the steps, and groups them into batches. Errors: those of the steps; `invalid`. */
-async function rehearse(options: ControlApiOptions, steps: readonly Step[]): Promise<readonly (readonly Step[])[]> {
+async function planBatches(options: ControlApiOptions, steps: readonly Step[]): Promise<readonly (readonly Step[])[]> {
   const tx = await openTransaction(options.store);
   const pause = createPause(options);
   const batches: Step[][] = [];

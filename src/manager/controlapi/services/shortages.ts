@@ -1,40 +1,114 @@
 /**
- * Foresees what the allocator will lack for a service. The allocator decides only after the request
- * has been answered, so its refusal would not reach the person who deploys.
+ * Foresees what the allocator and the nodes will lack for a service. They decide only after the
+ * request has been answered, so their refusal would not reach the person who deploys.
  */
 
+import { plural } from '../../../lib/text.ts';
 import { clusterNetworkOf } from '../../../model/cluster/labels.ts';
 import { replicasOf } from '../../../model/defaults.ts';
 import { Ring } from '../../../model/networks/address-ring.ts';
-import { dynamicPorts, networksOf } from '../../../model/networks/network.ts';
+import { dynamicPorts, isPseudoNetwork, networksOf } from '../../../model/networks/network.ts';
 import type { Network, NetworkSubnet, Service } from '../../../model/objects.ts';
 import { isJobSpec } from '../../../model/services/job.ts';
+import { isStopped } from '../../../model/services/stopped.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { constraintsMatch } from '../../../model/values/constraint.ts';
 import { addressAt, parseBlock } from '../../../model/values/ip.ts';
 import { publishMode } from '../../../model/values/ports.ts';
 import type { ClusterView } from '../../../model/view.ts';
 
-/**
- * Lists warnings about the addresses and ports that the service will lack. A lack is no error,
- * because tasks wait for addresses, and start when some are free.
- */
-export function shortages(view: ClusterView, spec: ServiceSpec): string[] {
-  const networks = networksOf(spec.TaskTemplate).flatMap((id) => view.get('network', id) ?? []);
-  const found = [...networks.map((network) => addressShortage(view, network, spec)), portShortage(view, spec)];
-  return found.filter((text) => text !== undefined).map((text) => `service ${spec.Name} cannot start in full: ${text}`);
+/** A node's /24 without its first address, its last and the node's own. */
+const containersMax = 253;
+
+/** How much of one resource all services need together. */
+interface Sum {
+  readonly count: (spec: ServiceSpec) => number;
+  total: number;
 }
 
-function addressShortage(view: ClusterView, network: Network, spec: ServiceSpec): string | undefined {
-  const { Name, Driver } = network.spec;
-  const error = network.allocation === undefined ? (network.allocationError ?? poolShortage(view, network)) : undefined;
-  if (error !== undefined) return `network ${Name} has no subnet: ${error}`;
-  const capacity = capacityOf(view, network);
-  const needs = (one: ServiceSpec) =>
-    tasksOf(view, one) + Number(Driver === 'overlay' && one.EndpointSpec?.Mode !== 'dnsrr');
-  const needed = together(spec, view.servicesUsingNetwork(network.id)).reduce((sum, one) => sum + needs(one), 0);
-  if (needed <= capacity) return undefined;
-  return `network ${Name} has ${capacity} addresses, and its tasks and virtual IPs need ${needed}: run fewer tasks on it, or use a network with a larger subnet`;
+/**
+ * Finds the addresses and ports that services will lack. A lack is no error, because tasks wait for
+ * addresses, and start when some are free. Each sum is made once, and then follows `noteChange`, so
+ * that a plan does not add up all services for each of them.
+ */
+export class Shortages {
+  readonly #view: ClusterView;
+  readonly #sums = new Map<string, Sum>();
+
+  constructor(view: ClusterView) {
+    this.#view = view;
+  }
+
+  /** Call it for each service that has been written since the first `list`. */
+  noteChange(before: ServiceSpec | undefined, after: ServiceSpec): void {
+    for (const sum of this.#sums.values()) sum.total += sum.count(after) - (before ? sum.count(before) : 0);
+  }
+
+  /** Lists the warnings for a spec, which takes the place of the stored one of its name. */
+  list(spec: ServiceSpec): string[] {
+    const networks = networksOf(spec.TaskTemplate).flatMap((id) => this.#view.get('network', id) ?? []);
+    return [...networks.map((one) => this.#judgeNetwork(one, spec)), this.#judgeNodes(spec), this.#judgePorts(spec)]
+      .filter((text) => text !== undefined)
+      .map((text) => `service ${spec.Name} cannot start in full: ${text}`);
+  }
+
+  #judgeNetwork(network: Network, spec: ServiceSpec): string | undefined {
+    const view = this.#view;
+    const { Name, Driver } = network.spec;
+    const error =
+      network.allocation === undefined ? (network.allocationError ?? poolShortage(view, network)) : undefined;
+    if (error !== undefined) return `network ${Name} has no subnet: ${error}`;
+    const capacity = capacityOf(view, network);
+    const count = (one: ServiceSpec): number =>
+      one.TaskTemplate.Networks?.some(({ Target }) => Target === network.id)
+        ? tasksOf(view, one) + Number(Driver === 'overlay' && one.EndpointSpec?.Mode !== 'dnsrr')
+        : 0;
+    const needed = this.#sum(`network ${network.id}`, count, spec, () => view.servicesUsingNetwork(network.id));
+    if (needed <= capacity) return undefined;
+    return `network ${Name} has ${capacity} addresses, and its tasks and virtual IPs need ${needed}: run fewer tasks on it, or use a network with a larger subnet`;
+  }
+
+  #judgeNodes(spec: ServiceSpec): string | undefined {
+    const view = this.#view;
+    const count = (one: ServiceSpec): number => {
+      const tasks = one.TaskTemplate.Networks?.some(({ Target }) => isPseudoNetwork(Target)) ? 0 : tasksOf(view, one);
+      return tasks === 0 || isStopped(view.serviceByName(one.Name) ?? {}) ? 0 : tasks;
+    };
+    if (count(spec) === 0) return undefined;
+    const nodes = [...view.list('node')].filter(
+      (one) => one.status.state !== 'down' && one.spec.Availability !== 'drain',
+    );
+    const needed = this.#sum('nodes', count, spec, () => view.list('service'));
+    if (nodes.length === 0 || needed <= nodes.length * containersMax) return undefined;
+    return `a node has addresses for ${containersMax} containers, and the cluster would have ${needed} on ${plural(nodes.length, 'node')}: run fewer tasks, or add nodes`;
+  }
+
+  #judgePorts(spec: ServiceSpec): string | undefined {
+    const { first, last } = dynamicPorts;
+    const listIngress = (one: ServiceSpec) =>
+      (one.EndpointSpec?.Ports ?? []).filter((port) => publishMode(port) === 'ingress');
+    const protocols = new Set(listIngress(spec).flatMap((port) => (port.PublishedPort ? [] : port.Protocol || 'tcp')));
+    const isFull = (protocol: string): boolean => {
+      const count = (one: ServiceSpec): number =>
+        listIngress(one).filter(
+          ({ Protocol, PublishedPort: port }) =>
+            (Protocol || 'tcp') === protocol && (!port || (port >= first && port <= last)),
+        ).length;
+      return this.#sum(`ports ${protocol}`, count, spec, () => this.#view.list('service')) > last - first + 1;
+    };
+    return [...protocols].some(isFull)
+      ? `no port among ${first}-${last} is free: choose its published ports yourself`
+      : undefined;
+  }
+
+  #sum(key: string, count: Sum['count'], spec: ServiceSpec, listUsers: () => Iterable<Service>): number {
+    const known = this.#sums.get(key);
+    if (known !== undefined) return known.total;
+    let total = count(spec);
+    for (const other of listUsers()) if (other.spec.Name !== spec.Name) total += count(other.spec);
+    this.#sums.set(key, { count, total });
+    return total;
+  }
 }
 
 /**
@@ -86,29 +160,4 @@ function tasksOf(view: ClusterView, spec: ServiceSpec): number {
     (node) => node.status.state === 'ready' && node.spec.Availability === 'active',
   );
   return ready.filter((node) => constraintsMatch(Constraints, node)).length;
-}
-
-function portShortage(view: ClusterView, spec: ServiceSpec): string | undefined {
-  const { first, last } = dynamicPorts;
-  const ingress = (one: ServiceSpec) =>
-    (one.EndpointSpec?.Ports ?? []).filter((port) => publishMode(port) === 'ingress');
-  const protocols = new Set(
-    ingress(spec)
-      .filter((port) => !port.PublishedPort)
-      .map((port) => port.Protocol || 'tcp'),
-  );
-  if (protocols.size === 0) return undefined;
-  const inRange = together(spec, view.list('service'))
-    .flatMap(ingress)
-    .filter(({ PublishedPort: port }) => !port || (port >= first && port <= last));
-  const isFull = (protocol: string) =>
-    inRange.filter((port) => (port.Protocol || 'tcp') === protocol).length > last - first + 1;
-  return [...protocols].some(isFull)
-    ? `no port among ${first}-${last} is free: choose its published ports yourself`
-    : undefined;
-}
-
-/** Lists the specs of the services, with `spec` in place of the stored spec of the same name. */
-function together(spec: ServiceSpec, services: Iterable<Service>): ServiceSpec[] {
-  return [spec, ...[...services].map((service) => service.spec).filter(({ Name }) => Name !== spec.Name)];
 }

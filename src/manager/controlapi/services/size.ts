@@ -1,0 +1,26 @@
+/** The limit on the size of a service's spec. */
+
+import { invalid } from '../../../lib/errors.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+
+/**
+ * An update stores three specs in one entry of 1.5 MiB: the new one, the previous one and a
+ * revision. The rest is for the service's records.
+ */
+const specBytesMax = 480 * 1024;
+
+/**
+ * Refuses a spec with which the service could never be updated. A service that is too large already
+ * is left to the store's limit, so that it can still be scaled. Errors: `invalid`.
+ */
+export function checkSize(spec: ServiceSpec, present: ServiceSpec | undefined): void {
+  const bytes = measure(spec);
+  if (bytes <= specBytesMax || (present !== undefined && measure(present) > specBytesMax)) return;
+  throw invalid(
+    `the spec is too large: it has ${Math.ceil(bytes / 1024)} KiB, and a service may have ${specBytesMax / 1024} KiB. Move large variables, labels or arguments into a config, which the container reads as a file`,
+  );
+}
+
+function measure(spec: ServiceSpec): number {
+  return Buffer.byteLength(JSON.stringify(spec));
+}
