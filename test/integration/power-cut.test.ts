@@ -5,6 +5,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { writeAtomically } from '../../src/lib/atomic-file.ts';
 import { realClock, realRandom } from '../../src/lib/real.ts';
 import { openRaftStorage } from '../../src/manager/raft/storage.ts';
+import { openDataDir } from '../../src/node/daemon/data-dir.ts';
 import { removeRaftFiles } from '../../src/node/member/manager-role.ts';
 import { Backups } from '../../src/node/recovery/state-files.ts';
 import { IdentityStore } from '../../src/pki/identity-store.ts';
@@ -43,6 +44,11 @@ test('the check sees content, names and removals that were not synced', async ()
   await writeAtomically(locate('folder/file'), 'new');
   const risks = ['changed loses content', 'folder is lost', 'moved returns', 'other is lost', 'removed returns'];
   expect(disk.listAtRisk()).toEqual(risks);
+});
+
+test('a new data directory, with the folders above it', async () => {
+  const { dataDir, expectSynced } = await openDisk(/\/lock /);
+  onTestFinished(await expectSynced(openDataDir(join(dataDir, 'lib', 'tscluster'))));
 });
 
 describe("Raft's", () => {

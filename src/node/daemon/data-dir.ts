@@ -4,7 +4,7 @@
 
 import { join } from 'node:path';
 import { DirectoryLocked, nodeFileSystem } from 'raft-ts/wal';
-import { writeAtomically } from '../../lib/atomic-file.ts';
+import { makeFolderDurably, writeAtomically } from '../../lib/atomic-file.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { refuseNewer } from '../../lib/newer-file.ts';
 import { realRandom } from '../../lib/real.ts';
@@ -19,12 +19,13 @@ import { convertFiles } from '../legacy/files.ts';
 export const dataFormat = 2;
 
 /**
- * Locks the directory, and converts what an earlier version left. Returns the unlock function.
- * Errors: `failed_precondition` if a live process holds the lock, or a newer version wrote the
- * files. No file of the directory may be read before this call, because its reader would drop what
- * it does not understand.
+ * Makes and locks the directory, and converts what an earlier version left. Returns the unlock
+ * function. Errors: `failed_precondition` if a live process holds the lock, or a newer version
+ * wrote the files. No file of the directory may be read before this call, because its reader would
+ * drop what it does not understand.
  */
 export async function openDataDir(dataDir: string): Promise<() => Promise<void>> {
+  await makeFolderDurably(dataDir, 0o711);
   const unlock = await lockDataDir(dataDir);
   try {
     const path = join(dataDir, 'format');

@@ -50,7 +50,7 @@ test('a busy daemon collects only once it is at rest', async () => {
   expect(host.bytes).toBe(keptBytes);
 });
 
-test('on a host of any speed, no collection takes half of the 780 ms that could cause an election', async () => {
+test('a slower host collects only smaller heaps', async () => {
   const pausesMs = [];
   for (const slowdown of [1, 2, 3, 5, 10, 50]) {
     const { host, clock } = start(500_000 / slowdown);
@@ -69,22 +69,32 @@ test('a host that is too slow is probed once for each growth of the heap', async
   expect(host).toMatchObject({ probes: 1, pausesMs: [] });
 });
 
-/** Leaves garbage in the old generation, and prints what a collection frees. */
+/**
+ * Leaves garbage in the old generation, and prints what a collection frees. Also prints the work of
+ * a collection and of the probe, by a clock of CPU time, which other processes do not slow down.
+ */
 const program = `
 const { tuneV8 } = await import(${JSON.stringify(new URL('v8-flags.ts', import.meta.url))});
 const { realHeap } = await import(${JSON.stringify(new URL('idle-heap.ts', import.meta.url))});
+const { realClock } = await import(${JSON.stringify(new URL('../../lib/real.ts', import.meta.url))});
 tuneV8();
+realClock.monotonic = () => (process.cpuUsage().user + process.cpuUsage().system) / 1000;
 const tasks = [];
 for (let slot = 0; slot < 300_000; slot++) tasks.push({ slot, spec: [{ slot }] });
 realHeap.collect();
 const before = realHeap.measureBytes();
+const predictedMs = before / realHeap.measureSpeed();
+const began = realClock.monotonic();
+realHeap.collect();
+const takenMs = realClock.monotonic() - began;
 tasks.length = 1000;
 realHeap.collect();
-process.stdout.write(JSON.stringify([before - realHeap.measureBytes(), realHeap.measureSpeed()]));`;
+process.stdout.write(JSON.stringify({ freedBytes: before - realHeap.measureBytes(), share: takenMs / predictedMs }));`;
 
-test("with the daemon's flags, a collection gives the pages of old garbage back", async () => {
+test("with the daemon's flags, a collection gives old garbage back, and the probe predicts its work", async () => {
   const args = ['--import', 'tsx', '--input-type=module', '-e', program];
-  const [freedBytes, speed] = JSON.parse((await promisify(execFile)(process.execPath, args)).stdout);
+  const { freedBytes, share } = JSON.parse((await promisify(execFile)(process.execPath, args)).stdout);
   expect(freedBytes).toBeGreaterThan(15e6);
-  expect(speed).toBeGreaterThan(0);
+  // A ratio on one host, so its speed does not matter.
+  expect(share).toBeLessThan(10);
 });
