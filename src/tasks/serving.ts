@@ -2,9 +2,11 @@
  * Whether a task serves: it runs, is healthy, and no routed port that its slot had open refuses.
  * All code that chooses between tasks uses this file. Pure.
  */
+
 import type { Node, Service, Task } from '../model/objects.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
+import { isShuttingDown } from './halt.ts';
 import { listOwnRoutes, type TaskOrigin, translatePorts } from './releases/own-ports.ts';
 import { isLiveOn } from './task.ts';
 
@@ -35,7 +37,7 @@ export function isServing(task: Task, ports: readonly number[] = listSlotPorts(t
 
 /** Whether the task serves and is wanted, and its node is neither lost nor shutting down. */
 export function isServingOn(task: Task, node: Node | undefined): boolean {
-  return isLiveOn(task, node) && node?.description?.halting !== true && isServing(task);
+  return isLiveOn(task, node) && !isShuttingDown(node) && isServing(task);
 }
 
 /**

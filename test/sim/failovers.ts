@@ -3,9 +3,11 @@
  * service. A decision is committed later than it is made, so each rule judges only what was already
  * so a while before.
  */
+
 import type { Node, Service, Task } from '../../src/model/objects.ts';
 import { isTerminal, TaskState } from '../../src/model/task-state.ts';
 import type { ChangeEvent } from '../../src/model/view.ts';
+import { isHalting } from '../../src/tasks/halt.ts';
 import type { ProcessClock } from './process-clock.ts';
 import type { World } from './world.ts';
 
@@ -208,8 +210,8 @@ export class Failovers {
   #keepsLastBackends(lost: readonly Task[]): void {
     const now = this.#world.clock.monotonic();
     const unserved = new Map<string, number>();
-    for (const { serviceId, nodeId } of lost.filter(runs)) {
-      if (this.#nodes.get(nodeId)?.description?.halting === true) continue;
+    for (const { id, serviceId, nodeId } of lost.filter(runs)) {
+      if (isHalting({ id }, this.#nodes.get(nodeId))) continue;
       for (const { name, executor } of this.#world.agents) {
         const state = this.#inTouch.has(name) ? executor.networks?.state : undefined;
         if ((state?.services.get(serviceId)?.ports.length ?? 0) === 0) continue;

@@ -9,6 +9,7 @@ import { ownLabels } from '../../src/model/services/labels.ts';
 import { TaskState } from '../../src/model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../src/model/view.ts';
 import { dataFolderOf } from '../../src/model/volumes/data-folders.ts';
+import { isShuttingDown } from '../../src/tasks/halt.ts';
 import { slotOf, tasksInSlot } from '../../src/tasks/slot.ts';
 import { isLive, isWanted } from '../../src/tasks/task.ts';
 import { ownsVolume } from '../../src/tasks/volumes/volumes.ts';
@@ -38,7 +39,7 @@ function isDemanded(task: Task, service: Service, view: ClusterView): boolean {
   const { spec } = service;
   const node = view.get('node', task.nodeId);
   if (service.stopped || service.jobStatus || spec.Mode.Replicated?.Replicas === 0 || node === undefined) return true;
-  if (!listRoutedPorts(spec).includes(listenPort) || node.description?.halting) return true;
+  if (!listRoutedPorts(spec).includes(listenPort) || isShuttingDown(node)) return true;
   const next = tasksInSlot(view, service.id, slotOf(task)).findLast(isWanted);
   if (task.leave !== undefined && mustLeaveFirst(task, next, service, view)) return true;
   // Its slot is gone. Slots with data go by their numbers, and a node that is down may be dead.

@@ -3,12 +3,14 @@
  * was decided ten seconds ago or more. Observes the managers' messages and each node's applied
  * network state.
  */
+
 import type { Duplex } from '../../src/lib/stream.ts';
 import type { AgentMessage, AssignedTask, ManagerMessage } from '../../src/model/messages/assignment.ts';
 import type { Node, Service } from '../../src/model/objects.ts';
 import { routesOf } from '../../src/model/routes/routing.ts';
 import { isTerminal, TaskState } from '../../src/model/task-state.ts';
 import type { ChangeEvent } from '../../src/model/view.ts';
+import { isHalting, isShuttingDown } from '../../src/tasks/halt.ts';
 import type { ProcessClock } from './process-clock.ts';
 import type { World } from './world.ts';
 
@@ -28,10 +30,10 @@ export class Stops {
   readonly #decided = new Map<string, number>();
   /** When each service lost its last published port, which withdrew its tasks as backends. */
   readonly #unpublished = new Map<string, number>();
-  /** When each host announced its shutdown, which withdrew its tasks. */
-  readonly #halting = new Map<string, number>();
+  /** By host that shuts down: each step that it has announced, which withdrew more of its tasks. */
+  readonly #halting = new Map<string, readonly { readonly node: Node; readonly at: number }[]>();
   /**
-   * The same by halted task. It stays withdrawn after its host is back, until it reports a start
+   * When each halted task was withdrawn. It stays withdrawn after its host is back, until it reports a start
    * before its stop is decided.
    */
   readonly #withdrawn = new Map<string, number>();
@@ -53,7 +55,7 @@ export class Stops {
       if (event.table === 'node' && event.after !== undefined) this.#node(event.after);
       if (event.table !== 'task') continue;
       const { before, after } = event;
-      const haltingAt = this.#halting.get(after?.nodeId ?? '');
+      const haltingAt = after && this.#findTurn(after.id, after.nodeId);
       if (after?.status.halted === true) {
         if (haltingAt !== undefined) this.#withdrawn.set(after.id, haltingAt);
       } else if (!this.#decided.has(after?.id ?? '')) this.#withdrawn.delete(before?.id ?? '');
@@ -63,9 +65,15 @@ export class Stops {
     }
   }
 
-  #node({ id, description }: Node): void {
-    if (description?.halting !== true) this.#halting.delete(id);
-    else if (!this.#halting.has(id)) this.#halting.set(id, this.#world.clock.monotonic());
+  #node(node: Node): void {
+    const step = { node, at: this.#world.clock.monotonic() };
+    if (isShuttingDown(node)) this.#halting.set(node.id, [...(this.#halting.get(node.id) ?? []), step]);
+    else this.#halting.delete(node.id);
+  }
+
+  /** Finds when the shutdown of its host withdrew the task. */
+  #findTurn(id: string, nodeId: string): number | undefined {
+    return this.#halting.get(nodeId)?.find(({ node }) => isHalting({ id }, node))?.at;
   }
 
   #service(before: Service | undefined, after: Service | undefined): void {
@@ -121,7 +129,7 @@ export class Stops {
     // Only the managers before a restore knew that it runs.
     if (status.state < TaskState.running && Number.isFinite(world.msSinceRecovery)) return;
     const unpublishedAt = this.#unpublished.get(serviceId) ?? Number.POSITIVE_INFINITY;
-    const haltingAt = this.#withdrawn.get(id) ?? this.#halting.get(nodeId) ?? Number.POSITIVE_INFINITY;
+    const haltingAt = this.#withdrawn.get(id) ?? this.#findTurn(id, nodeId) ?? Number.POSITIVE_INFINITY;
     const since = Math.min(this.#decided.get(id) ?? 0, unpublishedAt, haltingAt);
     const now = world.clock.monotonic();
     const sinceMs = now - since;

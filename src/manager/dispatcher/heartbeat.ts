@@ -56,9 +56,9 @@ export class Heartbeats {
    * Returns the silence after which the node is down. A host that shuts down gets the grace of a
    * stopped daemon, even if it cannot send `leaving`.
    */
-  graceMs({ heartbeatMs, halt }: RegisteredNode): number {
+  graceMs({ heartbeatMs, isShuttingDown }: RegisteredNode): number {
     const graceMs = heartbeatGraceMs(this.#view, heartbeatMs, this.#limits);
-    return halt === undefined ? graceMs : Math.max(graceMs, this.#limits.leaveGraceMs);
+    return isShuttingDown ? Math.max(graceMs, this.#limits.leaveGraceMs) : graceMs;
   }
 }
 

@@ -13,11 +13,10 @@ export class RegisteredNode {
   #role: Node['role'];
   /** The period that the node was sent last. */
   heartbeatMs: number;
-  /**
-   * `announced`: the node's host shuts down. `answered`: the node was told that no node routes to
-   * its tasks any more.
-   */
-  halt: 'announced' | 'answered' | undefined;
+  /** The node has said that its host shuts down. The store may not say so yet. */
+  isShuttingDown = false;
+  /** The ids, joined, of the tasks that the last `withdrawn` has left out. */
+  lastExcepted: string | undefined;
   /** The node's latest report of volumes, while the report waits for its turn to be stored. */
   unwrittenVolumes: readonly ReportedVolume[] | undefined;
 
@@ -33,6 +32,13 @@ export class RegisteredNode {
 
   taskChanged(taskId: string): void {
     this.#changedTasks.add(taskId);
+  }
+
+  /** Marks the tasks that depend on this service or belong to it. Returns false if there is none. */
+  dependenciesChanged(serviceName: string): boolean {
+    const taskIds = [...this.#assignments.listDownstream(serviceName)];
+    for (const taskId of taskIds) this.taskChanged(taskId);
+    return taskIds.length > 0;
   }
 
   claimsChanged(): void {

@@ -1,11 +1,14 @@
 import type { Clock } from '../../lib/clock.ts';
+import { nonEmpty } from '../../lib/defined.ts';
 import { toClusterError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { Loop } from '../../lib/loop.ts';
 import { Pace } from '../../lib/pace.ts';
 import type { ManagerPeer } from '../../model/messages/assignment.ts';
-import type { Cluster } from '../../model/objects.ts';
+import type { Cluster, Service } from '../../model/objects.ts';
+import { ownLabels } from '../../model/services/labels.ts';
 import type { ChangeEvent } from '../../model/view.ts';
+import { isShuttingDown } from '../../tasks/halt.ts';
 import type { CommitEvent, Store } from '../store/port.ts';
 import { listConcernedNodes } from './claims.ts';
 import type { Networks } from './network/index.ts';
@@ -87,12 +90,22 @@ export class Updates {
     } else if (event.table === 'node') {
       if (event.before?.manager?.addr !== event.after?.manager?.addr) this.#managersChanged = true;
       if (event.after === undefined) nodeRemoved(id);
-      else if (event.before?.role !== event.after.role || event.after.description?.halting === true)
-        this.#changedNodes.add(id);
+      else if (event.before?.role !== event.after.role || isShuttingDown(event.after)) this.#changedNodes.add(id);
+    } else if (event.table === 'service') {
+      this.#markDependants(event.before, event.after);
     } else if (event.table === 'cluster') {
       this.#managersChanged = true;
       clusterChanged(event.before, event.after);
     }
+  }
+
+  /** Marks the tasks whose `upstream` a change of this service may have changed. */
+  #markDependants(before: Service | undefined, after: Service | undefined): void {
+    const label = ownLabels.dependsOn.name;
+    const name = (after ?? before)?.spec.Name;
+    if (name === undefined || before?.spec.Labels[label] === after?.spec.Labels[label]) return;
+    for (const [nodeId, node] of this.#options.nodes)
+      if (node.dependenciesChanged(name)) this.#changedNodes.add(nodeId);
   }
 
   #markTask(nodeId: string, taskId: string): void {
@@ -135,7 +148,7 @@ export class Updates {
     const node = nodes.get(nodeId);
     try {
       node?.sendChanges(store.view);
-      if (node?.halt === 'announced') this.#answerHalt(node);
+      if (node?.isShuttingDown === true) this.#answerHalt(node);
     } catch (error) {
       log.error('sending assignments', { node: nodeId, error });
       node?.session.close(toClusterError(error));
@@ -143,16 +156,19 @@ export class Updates {
   }
 
   /**
-   * Tells a node whose host shuts down that no node routes to its tasks any more, unless a stop is
-   * still delayed. The end of each delayed stop marks the node again, which repeats this check.
+   * Tells a node whose host shuts down that no node routes to the tasks whose turn has come, unless
+   * a stop is still delayed. The end of each delayed stop marks the node again, which repeats this
+   * check.
    */
   #answerHalt(node: RegisteredNode): void {
     const { store, networks } = this.#options;
     const { nodeId } = node.session;
-    if (store.view.get('node', nodeId)?.description?.halting !== true) return;
+    const stored = store.view.get('node', nodeId);
+    const except = stored?.description?.awaitingHalt ?? [];
+    if (!isShuttingDown(stored) || except.join() === node.lastExcepted) return;
     if ([...store.view.tasksOfNode(nodeId)].some(({ id }) => networks.delaysStop(id))) return;
-    node.halt = 'answered';
-    node.session.send({ kind: 'withdrawn' });
+    node.lastExcepted = except.join();
+    node.session.send({ kind: 'withdrawn', ...nonEmpty({ except }) });
   }
 
   #sendManagers(): void {

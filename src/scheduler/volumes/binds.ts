@@ -7,6 +7,7 @@ import type { Node, Task } from '../../model/objects.ts';
 import { type Advice, addAdvice, markLossy, offerCommand } from '../../model/problem-text.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { BindHome } from '../../model/volumes/bind.ts';
+import { isShuttingDown } from '../../tasks/halt.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { adviseAfterRemoval, adviseOnReturn } from '../../tasks/node-removal.ts';
 import { mayRunOn } from '../../tasks/task.ts';
@@ -42,11 +43,7 @@ export function placeByBinds(request: PlacementRequest, placement: VolumePlaceme
   const own = nodes.find(isHome);
   const wait = (until: number) => ({ wait: waitForFiles(request, home, needed, until) });
   // The node will be ready or down soon.
-  if (
-    own !== undefined &&
-    ['unknown', 'disconnected'].includes(own.node.status.state) &&
-    !own.node.description?.halting
-  )
+  if (own !== undefined && ['unknown', 'disconnected'].includes(own.node.status.state) && !isShuttingDown(own.node))
     return { wait: { err: '', until: forever, waitsFor: { code: 'node' } } };
   const writer = own && request.isFinal && findRemovedWriter(view, task, own.node);
   if (writer) {

@@ -31,6 +31,12 @@ async function node(more = {}) {
   return { clock, executor, task, tasks, fresh, resumed, reporter };
 }
 
+/** Halts the tasks of a node that has no session. */
+function haltAlone(tasks: NodeTasks, clock: VirtualClock, spentMs = 0): Promise<void> {
+  const [session, reporter] = [{ open: false, describe: async () => {} }, { delivered: async () => {} }];
+  return new Halt({ tasks, session, reporter, clock, log: silentLog }).run(spentMs);
+}
+
 test('under a leader that never answers, a container still gets its whole grace period', async () => {
   const { clock, executor, tasks, resumed } = await node();
   const session = { open: true, describe: async () => {} };
@@ -68,7 +74,7 @@ test('a halt that comes while the agent still reads its tasks stops them', async
   const bootId = await executor.bootId();
   vi.spyOn(executor, 'bootId').mockImplementation(() => sleep(clock, 1_000).then(() => bootId));
   const next = fresh();
-  await clock.settle(Promise.all([next.resume(), next.halt()]), 200_000);
+  await clock.settle(Promise.all([next.resume(), haltAlone(next, clock)]), 200_000);
   expect(executor.running()).toEqual([]);
 });
 
@@ -77,7 +83,7 @@ test('a halt without a daemon starts no task that a boot has ended', async () =>
   await tasks.detach();
   await tasks.close();
   executor.reboot();
-  await clock.settle((await resumed(true)).halt());
+  await clock.settle(haltAlone(await resumed(true), clock));
   await clock.advance(60_000);
   expect(executor.starts('db')).toBe(1);
 });
@@ -168,5 +174,106 @@ test('a runtime that does not answer ends the halt with the names of the tasks',
   const controllerOf = executor.controller.bind(executor);
   const halt = () => Promise.reject(new ClusterError('unavailable', 'no containerd'));
   vi.spyOn(executor, 'controller').mockImplementation((...args) => ({ ...controllerOf(...args), halt }));
-  await expect(clock.settle((await resumed(true)).halt(), 200_000)).rejects.toThrow(/did not stop in time.*: db$/);
+  await expect(clock.settle(haltAlone(await resumed(true), clock), 200_000)).rejects.toThrow(
+    /did not stop in time.*: db$/,
+  );
+});
+
+/** A node with a site, its database, and a worker that never ends its job. All but the worker stop at once. */
+async function openShop(workerGraceMs: number) {
+  const [clock, random, disk] = [new VirtualClock(), seededRandom(1), new MemoryTaskDisk()];
+  const program = ({ id }, process) => id === 'worker' && process.trap(() => {});
+  const executor = new MemoryExecutor({ clock, random, program });
+  const make = (id: string, graceMs: number, more = {}) =>
+    assignedTask(id, {
+      serviceName: id,
+      spec: { ContainerSpec: { Image: id, StopGracePeriod: graceMs * 1e6 } },
+      ...more,
+    });
+  const assigned = [
+    make('db', 120_000),
+    make('site', 10_000, { upstream: ['db'], endpoint: { Ports: [{ TargetPort: 80 }] } }),
+    make('worker', workerGraceMs, { upstream: ['db'] }),
+  ];
+  const reporter = { has: () => false, put: () => {}, forget: () => {} };
+  const resumed = async (halts: boolean) => {
+    const tasks = new NodeTasks({ executor, clock, random, log: silentLog, db: disk.open(), reporter });
+    await tasks.resume({ halts });
+    return tasks;
+  };
+  const tasks = await resumed(false);
+  tasks.apply({ ...nothing, kind: 'full', tasks: assigned });
+  await clock.advance(5_000);
+  return { clock, executor, assigned, tasks, resumed, signals: () => assigned.map(({ id }) => executor.signals(id)) };
+}
+
+test('behind a worker that takes all 30 minutes, the others still get their grace periods, in order', async () => {
+  const { clock, executor, tasks } = await openShop(30 * 60_000);
+  const halted = haltAlone(tasks, clock);
+  await clock.advance(27 * 60_000);
+  expect(executor.running()).toEqual(['db', 'site', 'worker']);
+  await clock.advance(10_000);
+  expect(executor.running()).toEqual(['db', 'worker']);
+  await clock.advance(10_000);
+  expect(executor.running()).toEqual(['worker']);
+  await clock.settle(halted, 200_000);
+  expect(executor.running()).toEqual([]);
+});
+
+test("after the daemon's death, the halt goes on in order and in time, and signals nobody twice", async () => {
+  const { clock, executor, tasks, resumed, signals } = await openShop(30 * 60_000);
+  vi.spyOn(tasks, 'haltTask').mockImplementation((id) =>
+    id === 'worker' ? NodeTasks.prototype.haltTask.call(tasks, id) : new Promise(() => {}),
+  );
+  void haltAlone(tasks, clock);
+  await clock.advance(20 * 60_000);
+  await tasks.detach();
+  await tasks.close();
+  const next = await resumed(true);
+  const halted = haltAlone(next, clock, 20 * 60_000);
+  await clock.advance(7 * 60_000);
+  expect(signals()).toEqual([0, 0, 1]);
+  await clock.advance(10_000);
+  expect(executor.running()).toEqual(['db', 'worker']);
+  await clock.advance(10_000);
+  expect(executor.running()).toEqual(['worker']);
+  await clock.settle(halted, 200_000);
+  expect(signals()).toEqual([1, 1, 1]);
+  await next.close();
+  await resumed(false);
+  await clock.until(() => executor.running().length === 3);
+});
+
+test('the managers can still stop a task that waits for its turn, and a new task does not start', async () => {
+  const { clock, executor, assigned, tasks } = await openShop(60_000);
+  const halted = haltAlone(tasks, clock);
+  await clock.advance(1_000);
+  const changed = [{ ...assigned[1], desired: TaskState.shutdown }, assignedTask('new')];
+  tasks.apply({ ...nothing, kind: 'incremental', tasks: changed });
+  await clock.advance(1_000);
+  expect(executor.running()).toEqual(['db', 'worker']);
+  expect(tasks.list().at(-1).status.halted).toBe(true);
+  await clock.settle(halted, 200_000);
+});
+
+test('a leader of 0.8.0 erases no dependency, and withdraws nothing until a site has to stop', async () => {
+  const { clock, assigned, tasks: first, resumed, signals } = await openShop(60_000);
+  first.apply({ ...nothing, kind: 'full', tasks: assigned.map(({ upstream: _, ...task }) => task) });
+  await clock.advance(1_000);
+  await first.detach();
+  await first.close();
+  const withdrawnAfter: number[][] = [];
+  const describe = async () => {
+    if (halt.describe({}).halting !== true) return;
+    withdrawnAfter.push(signals());
+    clock.timer(1_000, () => halt.noteWithdrawn());
+  };
+  const [tasks, reporter] = [await resumed(false), { delivered: async () => {} }];
+  const halt = new Halt({ tasks, session: { open: true, describe }, reporter, clock, log: silentLog });
+  const halted = halt.run();
+  await clock.advance(60_000);
+  expect([signals(), withdrawnAfter]).toEqual([[0, 0, 1], []]);
+  await clock.settle(halted, 10_000);
+  expect(withdrawnAfter[0]).toEqual([0, 0, 1]);
+  expect(signals()).toEqual([1, 1, 1]);
 });

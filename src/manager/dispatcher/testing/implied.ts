@@ -116,8 +116,12 @@ export function difference(implied: ImpliedState, { self, ...records }: NetworkS
   return undefined;
 }
 
-function willRun({ desired, status }: Task, node: Node | undefined): boolean {
-  if (node === undefined || node.status.state === 'down' || node.description?.halting === true) return false;
+function hasTurn(taskId: string, node: Node | undefined): boolean {
+  return node?.description?.halting === true || node?.description?.awaitingHalt?.includes(taskId) === false;
+}
+
+function willRun({ id, desired, status }: Task, node: Node | undefined): boolean {
+  if (node === undefined || node.status.state === 'down' || hasTurn(id, node)) return false;
   return desired <= complete && !status.unhealthy && !(status.halted === true && node.status.state === 'disconnected');
 }
 
@@ -133,8 +137,8 @@ function peer(node: Node): readonly Item[] {
   return nodeRecord(node).map((item) => ({ ...item, ...down, ...tunnel }));
 }
 
-function runs({ status, desired }: Task, node: Node | undefined): boolean {
-  if (status.halted === true || node?.description?.halting === true) return false;
+function runs({ id, status, desired }: Task, node: Node | undefined): boolean {
+  if (status.halted === true || hasTurn(id, node)) return false;
   return status.state === running && desired <= complete && !status.unhealthy;
 }
 

@@ -2,9 +2,11 @@
  * Names the old, the new and the standby task of a slot. The reconciler and the update loop ask
  * here, so that they cannot disagree. Nothing of it is stored. Pure.
  */
+
 import type { Node, Task } from '../../../model/objects.ts';
 import { isUpdated } from '../../../model/releases/update.ts';
 import { TaskState } from '../../../model/task-state.ts';
+import { isShuttingDown } from '../../../tasks/halt.ts';
 import { listOwedPorts } from '../../../tasks/releases/awaited-ports.ts';
 import { isServing, isServingOn, listOpenPorts } from '../../../tasks/serving.ts';
 import { isLiveOn, isLost, isWanted } from '../../../tasks/task.ts';
@@ -169,6 +171,6 @@ export function wasCreatedByUpdate({ old, fresh }: Pair): boolean {
 export function mayTakeOver(pair: Pair, { nodeOf }: Nodes): boolean {
   const { old, fresh } = pair;
   const node = nodeOf(fresh.nodeId);
-  if (isLost(fresh, node) || node?.description?.halting === true) return false;
+  if (isLost(fresh, node) || isShuttingDown(node)) return false;
   return isServing(fresh, [...listOpenPorts(old), ...(wasCreatedByUpdate(pair) ? listOwedPorts(fresh) : [])]);
 }

@@ -13,14 +13,18 @@ export interface Situation {
   readonly unassigned: boolean;
   /** The task was running, but the host has restarted since. */
   readonly lost: boolean;
-  /** The host shuts down. `done`: the container has stopped for that. */
-  readonly halt?: 'due' | 'done' | undefined;
+  /**
+   * The host shuts down. `announced`: the container runs on until its turn, but none starts.
+   * `done`: the container has stopped.
+   */
+  readonly halt?: 'announced' | 'due' | 'done' | undefined;
 }
 
 export function nextStep({ state, desired, unassigned, lost, halt }: Situation): Step {
   if (unassigned) return 'remove';
   if (isTerminal(state)) return 'idle';
   if (!isWanted({ desired })) return 'shutdown';
+  if (halt === 'announced') return state === TaskState.running && !lost ? 'wait' : 'idle';
   if (halt !== undefined) return halt === 'due' ? 'halt' : 'idle';
   if (lost) return 'prepare';
   if (state < TaskState.accepted) return 'accept';
