@@ -1,4 +1,4 @@
-/** Reads a stream whole, in blocks or by lines. Each has a limit, since the sender may never stop. */
+/** Reads a stream whole, or line by line. Both have a limit, since the sender may never stop. */
 
 /** Joins the chunks. Stops reading and returns undefined as soon as they exceed `bytesMax`. */
 export async function readUpTo(chunks: AsyncIterable<Uint8Array>, bytesMax: number): Promise<Buffer | undefined> {
@@ -10,20 +10,6 @@ export async function readUpTo(chunks: AsyncIterable<Uint8Array>, bytesMax: numb
     parts.push(chunk);
   }
   return Buffer.concat(parts);
-}
-
-/** Joins small chunks until they have `bytesMin`. Only the last block can be smaller. */
-export async function* joinChunks(chunks: AsyncIterable<Uint8Array>, bytesMin: number): AsyncGenerator<Buffer> {
-  const parts: Uint8Array[] = [];
-  let size = 0;
-  for await (const chunk of chunks) {
-    parts.push(chunk);
-    size += chunk.length;
-    if (size < bytesMin) continue;
-    yield Buffer.concat(parts.splice(0));
-    size = 0;
-  }
-  if (size > 0) yield Buffer.concat(parts);
 }
 
 interface LineOptions {

@@ -4,32 +4,24 @@
  * as gVisor that hides the files.
  */
 import { posix } from 'node:path';
-import type { Readable } from 'node:stream';
 import { channels } from '../../lib/byte-stream.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import type { CopyRequest, ExecRequest, NodeStream, PathStat } from '../../model/messages/node-stream.ts';
 import { noSuchFile } from '../../model/messages/node-stream.ts';
-import { pass } from '../upgrade.ts';
 
 const errorCharsMax = 500;
 const statChunksMax = 16;
-/**
- * The smallest piece of an upload that goes to the node. Docker's client sends each header and each
- * padding by itself, and a message costs far more than its bytes.
- */
-const uploadBytesMin = 64 * 1024;
+
+/** Begins to write an archive into the stream. */
+type Upload = (stream: NodeStream) => void;
 
 export interface Transfer {
   readonly stat: PathStat;
-  /** Yields the archive for `pack`. `input` is the archive for `unpack`. */
-  run(input?: Readable): AsyncIterable<Buffer>;
+  /** Yields the archive for `pack`. `upload` gives the archive for `unpack`. */
+  run(upload?: Upload): AsyncIterable<Buffer>;
 }
 
 type Open = () => Promise<NodeStream>;
-
-export function passArchive(input: Readable, stream: NodeStream): Promise<void> {
-  return pass(input, (bytes) => stream.write(channels.input, bytes), uploadBytesMin);
-}
 
 export async function copyByPrograms(open: Open, request: CopyRequest): Promise<Transfer> {
   const { taskId, action, path, givesToUser } = request;
@@ -40,7 +32,7 @@ export async function copyByPrograms(open: Open, request: CopyRequest): Promise<
     action === 'pack'
       ? ['tar', '-C', posix.dirname(path), '-cf', '-', '--', name]
       : ['tar', '-C', path, ...(givesToUser === true ? [] : ['-o']), '-xf', '-'];
-  return { stat: await statOf(open, request), run: (input) => run(open, taskId, args, input) };
+  return { stat: await statOf(open, request), run: (upload) => run(open, taskId, args, upload) };
 }
 
 async function statOf(open: Open, { taskId, action, path }: CopyRequest): Promise<PathStat> {
@@ -63,7 +55,7 @@ async function statOf(open: Open, { taskId, action, path }: CopyRequest): Promis
 }
 
 /** Runs a command as root and streams its output. Errors: `invalid` with its stderr. */
-async function* run(open: Open, taskId: string, args: readonly string[], input?: Readable): AsyncGenerator<Buffer> {
+async function* run(open: Open, taskId: string, args: readonly string[], upload?: Upload): AsyncGenerator<Buffer> {
   const stream = await open();
   const request: ExecRequest = {
     kind: 'exec',
@@ -74,7 +66,7 @@ async function* run(open: Open, taskId: string, args: readonly string[], input?:
     directory: '/',
     privileged: false,
     terminal: false,
-    input: input !== undefined,
+    input: upload !== undefined,
     output: true,
   };
   let exitCode: number | undefined;
@@ -83,7 +75,7 @@ async function* run(open: Open, taskId: string, args: readonly string[], input?:
     if (message.kind === 'exit') exitCode = message.exitCode;
   });
   stream.send(request);
-  if (input !== undefined) void passArchive(input, stream);
+  upload?.(stream);
   try {
     for await (const { channel, bytes } of stream.chunks()) {
       if (channel === channels.output) yield Buffer.from(bytes);

@@ -1,6 +1,6 @@
 /** `cp` and `inspect` with nodes that cannot copy, or are silent or broken. */
 import { setImmediate } from 'node:timers/promises';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { ByteStream, channels, type Frame } from '../../lib/byte-stream.ts';
 import { deferred } from '../../lib/deferred.ts';
 import { ClusterError } from '../../lib/errors.ts';
@@ -85,7 +85,7 @@ test('an upload that the node has not confirmed has failed', async () => {
   expect([reply.statusCode, reply.json().message]).toEqual([503, 'the connection to the node broke']);
 });
 
-test("the small pieces of Docker's upload reach the node in few messages, and whole", async () => {
+test("the small pieces of Docker's upload reach the node in few messages, also if the client pauses", async () => {
   const received: Uint8Array[] = [];
   node(async (_request, stream) => {
     stream.send({ kind: 'pathStat', stat });
@@ -98,14 +98,17 @@ test("the small pieces of Docker's upload reach the node in few messages, and wh
   });
   const pieces = Array.from({ length: 300 }, (_, at) => folder(`${at}/`));
   async function* trickle() {
-    for (const piece of pieces) yield await setImmediate(piece);
+    yield pieces[0];
+    const wait = () => api.node.clock.advance(20).then(() => received);
+    await vi.waitFor(async () => expect(await wait()).toHaveLength(1), { timeout: 30_000 });
+    for (const piece of pieces.slice(1)) yield await setImmediate(piece);
   }
   const url = await api.app.listen({ host: '127.0.0.1', port: 0 });
   const upload = { method: 'PUT', headers: { 'content-type': 'application/x-tar' }, duplex: 'half' };
   const reply = await fetch(`${url}/containers/web/archive?path=/a`, { ...upload, body: trickle() });
   expect(reply.status).toBe(200);
   expect(Buffer.concat(received).equals(Buffer.concat(pieces))).toBe(true);
-  expect(received.length).toBeLessThanOrEqual(5);
+  expect(received.length).toBeLessThanOrEqual(6);
 });
 
 test('inspect does without a node that is silent, and closes its stream', async () => {

@@ -3,17 +3,20 @@
 import { posix } from 'node:path';
 import type { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import { channels } from '../../lib/byte-stream.ts';
 import { ClusterError, invalid, isKind, messageOf } from '../../lib/errors.ts';
 import type { CopyRequest, FromNode, NodeStream, PathStat } from '../../model/messages/node-stream.ts';
 import { noSuchFile } from '../../model/messages/node-stream.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { flag, param, pathId } from '../query.ts';
 import { streamReply } from '../stream.ts';
+import { pass } from '../upgrade.ts';
 import { checkedArchive } from './archive-check.ts';
-import { copyByPrograms, passArchive, type Transfer } from './archive-programs.ts';
+import { copyByPrograms, type Transfer } from './archive-programs.ts';
 import { auditor, shortened } from './audit.ts';
 import { findContainer } from './find.ts';
 import { answer, openStream } from './node.ts';
+import { passInBlocks } from './upload.ts';
 
 export function addContainerArchiveHandlers(app: FastifyInstance, context: ApiContext): void {
   const { respond } = context;
@@ -64,7 +67,8 @@ export function addContainerArchiveHandlers(app: FastifyInstance, context: ApiCo
       const { stat, run, record } = await begin('unpack', request, reply);
       if ((stat.mode & typeMask) !== directoryType) throw invalid('extraction point is not a directory');
       record('extract-to-dir');
-      for await (const _ of run((request.body as Readable | undefined) ?? request.raw));
+      const input = (request.body as Readable | undefined) ?? request.raw;
+      for await (const _ of run((stream) => void passInBlocks(input, stream, context.clock)));
       return respond.empty(reply);
     });
   });
@@ -86,7 +90,11 @@ async function transferOf(open: () => Promise<NodeStream>, request: CopyRequest)
   stream.send(request);
   try {
     const { stat } = await answer(stream, 'pathStat');
-    return { stat, run: (input) => exchange(stream, input) };
+    const run: Transfer['run'] = (upload) => {
+      upload?.(stream);
+      return exchange(stream, undefined);
+    };
+    return { stat, run };
   } catch (refusal) {
     if (!isKind(refusal, 'unimplemented')) throw refusal;
     return copyByPrograms(open, request).catch((cause: unknown) => {
@@ -107,7 +115,7 @@ export async function* exchange(
     isDone ||= message.kind === 'exit';
     onMessage?.(message);
   });
-  if (input !== undefined) void passArchive(input, stream);
+  if (input !== undefined) void pass(input, (bytes) => stream.write(channels.input, bytes));
   for await (const { bytes } of stream.chunks()) yield Buffer.from(bytes);
   if (!isDone) throw new ClusterError('unavailable', 'the connection to the node broke');
 }
