@@ -114,3 +114,23 @@ test("a change of one service's tasks reads no server of the other routes", asyn
   expect(new Set(answers.join('\n').match(/^b\d+(?=,t\d)/gm)).size).toBe(1);
   expect((await rig.echo('http://own.test')).task).toBe(4);
 });
+
+test('a look at a busy task reads only its own servers, in one table for all its routes', async () => {
+  const rig = await Rig.up();
+  const sites = listSites(rig, 50);
+  await rig.apply(sites, { web: [1] });
+  const upload = rig.request('http://a49.test/upload', { method: 'POST' });
+  upload.write('.');
+  await expect.poll(() => rig.seen).toContain('POST /upload');
+  await rig.apply(sites, { web: [2] });
+  expect(rig.part.busyTasks()).toEqual(['t1']);
+  const ask = vi.spyOn(ProxySocket.prototype, 'ask');
+  upload.end().on('response', (response) => response.resume());
+  await expect.poll(() => rig.tick().then(() => rig.part.busyTasks())).toEqual([]);
+  const answers = await Promise.all(ask.mock.results.map(({ value }) => value));
+  ask.mockRestore();
+  const looks = answers.filter((answer) => answer.startsWith('# pxname'));
+  expect(looks.join()).toMatch(/^b\d+,t1:/m);
+  expect(looks.join()).not.toMatch(/^b\d+,t2:/m);
+  for (const look of looks) expect(look.match(/^# pxname/gm).length).toBeLessThanOrEqual(3);
+});

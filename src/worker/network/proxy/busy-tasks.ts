@@ -3,7 +3,6 @@ import type { Cancel, Clock } from '../../../lib/clock.ts';
 import { Listeners } from '../../../lib/listeners.ts';
 import { SerialQueue } from '../../../lib/serial-queue.ts';
 import { busyTasksOf, type Observed, type ObservedServer } from './plan.ts';
-import { backendOf } from './server-names.ts';
 import type { ProxySocket } from './socket.ts';
 
 const readEveryMs = 250;
@@ -29,7 +28,7 @@ export class BusyTasks {
 
   /**
    * Reads from HAProxy which tasks are busy: now, and again until none is. `servers` are those
-   * after a sync. Only the backends whose disabled servers may have requests are read again.
+   * after a sync. Only the disabled servers that may have requests are read again.
    */
   follow(socket: ProxySocket, servers?: Observed['servers']): Promise<void> {
     this.#socket = socket;
@@ -46,14 +45,10 @@ export class BusyTasks {
   }
 
   async #read(socket: ProxySocket): Promise<void> {
-    const earlier = this.#servers;
-    const draining = [...earlier].filter(
-      ([, server]) => hasJustLeft(server) || (!server.isEnabled && server.sessions > 0),
+    const draining = [...this.#servers.values()].filter(
+      (server) => hasJustLeft(server) || (!server.isEnabled && server.sessions > 0),
     );
-    const servers = await socket.servers({
-      servers: earlier,
-      staleBackends: draining.map(([name]) => backendOf(name)),
-    });
+    const servers = await socket.servers({ servers: this.#servers, staleIds: draining.map(({ id }) => id) });
     this.#servers = servers;
     const ids = busyTasksOf(servers, await socket.streams());
     if (this.#socket === undefined) return;
