@@ -14,7 +14,8 @@ export function define(command: Command, ctx: Context): void {
 
 async function showLogs(ctx: Context, stack: string, options: Options): Promise<void> {
   const query = readQuery(ctx, options);
-  const all = await (await ctx.client()).services.list(stackFilters(stack, undefined));
+  const scope = stackFilters(stack, undefined);
+  const all = await (await ctx.client()).services.list(scope);
   if (all.length === 0) throw new CliError(describeNotFound(stack, `nothing found in stack: ${stack}`));
   const targets = all
     .filter(({ Spec }) => Spec.TaskTemplate.LogDriver?.Name !== 'none')
@@ -27,7 +28,7 @@ async function showLogs(ctx: Context, stack: string, options: Options): Promise<
     .sort((one, other) => (one.name < other.name ? -1 : 1));
   // A node that is down fails the logs of its services, and then the logs of the other services are
   // needed all the more.
-  await printLogs(ctx, { targets, query, options }, (error, { name }) => {
+  await printLogs(ctx, { targets, scope, query, options }, (error, { name }) => {
     ctx.stderr.write(`${name}: ${describeError(error)}\n`);
     ctx.fail(1);
   });

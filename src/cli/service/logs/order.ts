@@ -15,6 +15,14 @@ export interface LogLine {
   readonly text: string;
 }
 
+export type LineSource = Pick<LogLine, 'task' | 'details'>;
+
+export interface Printer {
+  /** Gets the sources of lines before these are printed, as many at once as are known. */
+  prepare(sources: readonly LineSource[]): Promise<void>;
+  print(lines: readonly LogLine[]): Promise<void>;
+}
+
 type Held = Pick<LogLine, 'stream' | 'time'> & Sortable & { readonly origin: number };
 
 const lookMs = 50;
@@ -23,12 +31,12 @@ const stallMs = 2_000;
 
 export class LogOrder {
   readonly #ctx: Context;
-  readonly #print: (lines: readonly LogLine[]) => Promise<void>;
+  readonly #printer: Printer;
   readonly #signal: AbortSignal;
   readonly #folder: string;
   readonly #sorter: LogSorter<Held>;
   /** Tasks and their details are held once, not with each line. */
-  readonly #origins: Pick<LogLine, 'task' | 'details'>[] = [];
+  readonly #origins: LineSource[] = [];
   readonly #originOf = new Map<string, number>();
   readonly #turns = new SerialQueue();
   /**
@@ -39,16 +47,16 @@ export class LogOrder {
   #isHolding = true;
   #hasWarned = false;
 
-  constructor(ctx: Context, print: (lines: readonly LogLine[]) => Promise<void>, signal: AbortSignal) {
+  constructor(ctx: Context, printer: Printer, signal: AbortSignal) {
     this.#ctx = ctx;
-    this.#print = print;
+    this.#printer = printer;
     this.#signal = signal;
     this.#folder = chooseSortFolder(ctx.env);
     this.#sorter = new LogSorter(this.#folder);
   }
 
   add(lines: readonly LogLine[]): Promise<void> {
-    return this.#turns.run(() => (this.#isHolding ? this.#hold(lines) : this.#print(lines)));
+    return this.#turns.run(() => (this.#isHolding ? this.#hold(lines) : this.#pass(lines)));
   }
 
   /**
@@ -97,10 +105,16 @@ export class LogOrder {
     await this.#printHeld();
   }
 
+  async #pass(lines: readonly LogLine[]): Promise<void> {
+    await this.#printer.prepare(lines);
+    await this.#printer.print(lines);
+  }
+
   async #printHeld(): Promise<void> {
+    if (!this.#signal.aborted) await this.#printer.prepare(this.#origins);
     for await (const lines of this.#sorter.take()) {
       if (this.#signal.aborted) return;
-      await this.#print(
+      await this.#printer.print(
         lines.map(({ stream, time, text, origin }) => {
           const { task = '', details = '' } = this.#origins[origin] ?? {};
           return { stream, time, details, task, text };
