@@ -4,6 +4,7 @@
  */
 
 import type { ApiEvent, ApiNode, Client } from '../client/index.ts';
+import { inParts } from '../client/request.ts';
 import { abortable } from '../lib/abortable.ts';
 import { Backoff } from '../lib/backoff.ts';
 import { type Clock, deadline, sleep } from '../lib/clock.ts';
@@ -11,6 +12,7 @@ import { ClusterError, messageOf } from '../lib/errors.ts';
 import { groupBy } from '../lib/group-by.ts';
 import { Signal } from '../lib/signal.ts';
 import type { Problem } from '../model/problem.ts';
+import { isTerminal, stateOf, TaskState } from '../model/task-state.ts';
 import { nodeRow, serviceRow, taskRow } from './rows.ts';
 import { type ClusterState, emptyState, replaceRows } from './state.ts';
 
@@ -19,10 +21,7 @@ export type ClusterSource = Pick<Client, 'changes' | 'problems'> & {
 };
 
 const batchMs = 250;
-/**
- * The most ids that one request names, since ids travel in a URL. With more, the whole lists are
- * read.
- */
+/** The most objects that the events of one batch may name. With more, the whole lists are read. */
 const idsMax = 200;
 /**
  * How often the managers and the problems are read. No event reports an election, a lost quorum, or
@@ -75,12 +74,14 @@ function isSame(a: ClusterState, b: ClusterState): boolean {
 interface Stale {
   all: boolean;
   managers: boolean;
+  problems: boolean;
+  readonly nodes: Set<string>;
   readonly services: Set<string>;
   readonly tasks: Set<string>;
 }
 
 function nothingStale(): Stale {
-  return { all: false, managers: false, services: new Set(), tasks: new Set() };
+  return { all: false, managers: false, problems: false, nodes: new Set(), services: new Set(), tasks: new Set() };
 }
 
 /** One connection to the event stream. */
@@ -126,18 +127,19 @@ class Subscription {
   async #checkManagers(): Promise<never> {
     for (;;) {
       await sleep(this.#clock, managerCheckMs, this.#closed.signal);
-      this.#mark().managers = true;
+      Object.assign(this.#mark(), { managers: true, problems: true });
     }
   }
 
   #note({ Type, Actor: { ID = '', Attributes = {} } = {}, message }: ApiEvent): void {
     if (message !== undefined) throw new ClusterError('unavailable', message);
     const stale = this.#mark();
-    // The state of a node decides which tasks count as running, in any service.
-    if (Type === 'node' || Type === 'certificate' || stale.tasks.size + stale.services.size >= idsMax) stale.all = true;
+    if (stale.nodes.size + stale.tasks.size + stale.services.size >= idsMax) stale.all = true;
     if (stale.all) return;
+    if (Type === 'node') stale.nodes.add(ID);
     if (Type === 'task') stale.tasks.add(ID);
-    stale.services.add(Attributes['service.id'] ?? ID);
+    if (Type === 'node' || Type === 'certificate') stale.problems = true;
+    else stale.services.add(Attributes['service.id'] ?? ID);
   }
 
   #mark(): Stale {
@@ -169,18 +171,20 @@ async function readAll(source: ClusterSource, state: ClusterState): Promise<Clus
 }
 
 async function readStale(source: ClusterSource, state: ClusterState, stale: Stale): Promise<ClusterState> {
-  const problems = stale.managers ? await source.problems() : undefined;
+  if (stale.nodes.size > 0) markTasksOfNodes(state, stale);
+  const problems = stale.problems ? await source.problems() : undefined;
   for (const id of problems === undefined ? [] : changedServices(state, problems)) stale.services.add(id);
-  const [nodes, services, tasks] = await Promise.all([
+  const [managers, nodes, services, tasks] = await Promise.all([
     stale.managers ? readManagers(source, state) : [],
-    stale.services.size > 0 ? source.services.list({ id: [...stale.services] }, { status: true }) : [],
-    stale.tasks.size > 0 ? source.tasks.list({ id: [...stale.tasks] }) : [],
+    inParts(stale.nodes, (id) => source.nodes.list({ id })),
+    inParts(stale.services, (id) => source.services.list({ id }, { status: true })),
+    inParts(stale.tasks, (id) => source.tasks.list({ id })),
   ]);
   const taskRows = replaceRows(state.tasks, tasks.map(taskRow), stale.tasks);
   return {
     ...state,
     problems: clusterProblems(state, problems ?? state.problems),
-    nodes: replaceRows(state.nodes, nodes.map(nodeRow), []),
+    nodes: replaceRows(state.nodes, [...managers, ...nodes].map(nodeRow), stale.nodes),
     services: replaceRows(
       state.services,
       services.map((service) => serviceRow(service, taskRows)),
@@ -188,6 +192,19 @@ async function readStale(source: ClusterSource, state: ClusterState, stale: Stal
     ),
     tasks: taskRows,
   };
+}
+
+/**
+ * Marks what changes with the stale nodes, without an event of its own. A node's state decides
+ * whether its tasks count as running, and what pending tasks are advised.
+ */
+function markTasksOfNodes({ tasks }: ClusterState, stale: Stale): void {
+  for (const { id, nodeId, serviceId, state } of tasks.values()) {
+    const hasEnded = isTerminal(stateOf(state) ?? TaskState.running);
+    if (hasEnded || (state !== 'pending' && !stale.nodes.has(nodeId))) continue;
+    stale.tasks.add(id);
+    stale.services.add(serviceId);
+  }
 }
 
 /**
@@ -205,7 +222,7 @@ function changedServices({ services }: ClusterState, all: readonly Problem[]): r
   const changed = [...services.values()].filter(
     ({ id, problems }) => JSON.stringify(problems) !== JSON.stringify(byId.get(id) ?? []),
   );
-  return changed.slice(0, idsMax).map(({ id }) => id);
+  return changed.map(({ id }) => id);
 }
 
 /**
