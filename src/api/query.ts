@@ -12,7 +12,7 @@ export function params(request: FastifyRequest, name: string): readonly string[]
   return [value].flat().filter((one) => typeof one === 'string');
 }
 
-/** Reads a parameter whose values are joined by commas. Returns undefined if it is absent or empty. */
+/** Reads a parameter whose values are joined by commas. Returns undefined if it has none. */
 export function listParam(request: FastifyRequest, name: string): readonly string[] | undefined {
   const text = param(request, name);
   return text === '' ? undefined : text.split(',');

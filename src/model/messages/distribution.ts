@@ -14,6 +14,6 @@ export interface ServiceDistribution extends ApiDistribution {
    * it.
    */
   readonly StoredLogin?: 'absent' | 'refused';
-  /** The ids of those peers in the request for which the answer holds too: they have the same login. */
+  /** The ids of the request's peers that have the same login, for which the answer holds too. */
   readonly SameLogin?: readonly string[];
 }
