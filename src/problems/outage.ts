@@ -18,7 +18,7 @@ import { hasRun, isMigration } from '../tasks/releases/migration.ts';
 import { crashLoopRestarts } from '../tasks/restarts.ts';
 import { isHealthyOn, listRefusedPorts } from '../tasks/serving.ts';
 import { currentTask, slotOf, tasksInSlot } from '../tasks/slot.ts';
-import { endedByItself, isLost, isWanted } from '../tasks/task.ts';
+import { endedByItself, isWanted } from '../tasks/task.ts';
 import { hasEndedBeforeOpening } from './clean-exits.ts';
 import { type Found, type ServiceFacts, serviceCommands } from './facts.ts';
 
@@ -133,8 +133,12 @@ function downSince(view: ClusterView, { meta }: Service, tasks: readonly Task[])
   return tasks.filter(hasRun).reduce((since, task) => Math.max(since, findEnd(view, task)), oldest);
 }
 
-/** Returns when the task ceased to serve. Nothing writes a task when its node goes down. */
+/**
+ * Returns when the task ceased to serve. A host that shuts down reports that of its tasks, but
+ * nothing writes them when it dies.
+ */
 function findEnd(view: ClusterView, task: Task): number {
   const node = view.get('node', task.nodeId);
-  return task.endedAt ?? Math.max(task.meta.updatedAt, node && isLost(task, node) ? node.status.since : 0);
+  const diedAt = node?.status.state === 'down' && task.status.halted !== true ? node.status.since : 0;
+  return task.endedAt ?? Math.max(task.meta.updatedAt, diedAt);
 }
