@@ -18,6 +18,7 @@ export function formatConsumers(copy: ApiVolumeOnNode | undefined): string {
 /** Names the slots whose next task uses this copy. */
 export function claimText(copy: ApiVolumeOnNode | undefined): string {
   if (copy?.Claim === undefined) return '';
-  const { State, Slots } = copy.Claim;
-  return `${Slots.join(', ') || 'its next user'}${State === 'missing' ? ' (folder missing)' : ''}`;
+  const { State, Slots, IsRemoved } = copy.Claim;
+  const users = IsRemoved ? `${Slots.join(', ')} (removed)` : Slots.join(', ') || 'its next user';
+  return `${users}${State === 'missing' ? ' (folder missing)' : ''}`;
 }

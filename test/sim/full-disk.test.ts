@@ -103,7 +103,7 @@ test("the runbook's prune removes the anonymous volume of an ended task, and no 
   expect(await listVolumes(scene)).toEqual(before.filter((line) => line !== `${ended}:a2`));
 });
 
-test('HOME OF lists no replica that scaling has removed', async () => {
+test('HOME OF lists no replica that scaling has removed, and marks a removed service', async () => {
   const scene = await Scene.make();
   const mount = `--mount source=up,target=/d,volume-label=${oneNodeLabel.name}=false`;
   await scene.create('web', `--replicas 4 --constraint node.hostname==a2 ${mount} good`);
@@ -116,4 +116,6 @@ test('HOME OF lists no replica that scaling has removed', async () => {
   expect(await readHomes(4)).toBe('web.1, web.2, web.3, web.4');
   expect(await readHomes(2)).toBe('web.1, web.2');
   expect(await readHomes(0)).toBe('web.1');
+  await scene.sh('service rm db');
+  expect(await scene.sh('volume ls -f name=data --format {{.HomeOf}}')).toContain('db.1 (removed)\n');
 });

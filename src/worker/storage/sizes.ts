@@ -19,7 +19,7 @@ interface Sizes {
 
 /** The time for the volumes of a full disk. Nobody waits for those sizes. */
 const largestLimitS = 60;
-/** A volume with a smaller share of its disk is not named, since it would free nothing to speak of. */
+/** A volume with a smaller share of its disk is not named, since it would free little. */
 const shareMin = 0.01;
 
 /** Runs one `du` with a time limit, and keeps the sizes that it has printed until then. */
