@@ -51,7 +51,8 @@ async function underWrites(what: string, work: () => Promise<unknown>): Promise<
 }
 
 async function runLong(line: string): Promise<void> {
-  expect(await leader.cli(line.split(' '), '', stepLimitMs)).toMatchObject({ code: 0 });
+  const { code, stderr } = await leader.cli(line.split(' '), '', stepLimitMs);
+  expect(code, stderr).toBe(0);
 }
 
 beforeAll(async () => {
