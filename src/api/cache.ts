@@ -2,6 +2,8 @@
  * Clients read more often than the state changes. Objects are immutable, so their JSON is written
  * once. Whole answers are cached until the next change.
  */
+import type { Clock } from '../lib/clock.ts';
+import { Pace, stepsPerTurn } from '../lib/pace.ts';
 import type { ClusterView } from '../model/view.ts';
 
 /**
@@ -28,6 +30,25 @@ export function withMember(json: string, key: string, value: unknown): string {
 
 export function jsonArray(items: readonly string[]): string {
   return `[${items.join(',')}]\n`;
+}
+
+/**
+ * Makes the JSON array of a long list in parts, each in its own turn of the event loop. An item for
+ * which `describe` returns undefined is left out.
+ */
+export async function pacedJsonArray<T>(
+  clock: Clock,
+  items: readonly T[],
+  describe: (item: T) => string | undefined,
+): Promise<readonly Buffer[]> {
+  const pace = new Pace(clock);
+  const parts: Buffer[] = [];
+  for (let at = 0; at < items.length; at += stepsPerTurn) {
+    const texts = items.slice(at, at + stepsPerTurn).flatMap((item) => describe(item) ?? []);
+    if (texts.length > 0) parts.push(Buffer.from(`${parts.length === 0 ? '' : ','}${texts.join(',')}`));
+    await pace.pause();
+  }
+  return [Buffer.from('['), ...parts, Buffer.from(']\n')];
 }
 
 const answersMax = 64;

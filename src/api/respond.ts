@@ -2,6 +2,7 @@
  * Sends answers. JSON is sent as a Buffer, because Fastify adds `; charset=utf-8` to the content
  * type of strings, and docker then prints error bodies raw.
  */
+import { Readable } from 'node:stream';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { detailsHeader, encodeDetails } from '../lib/error-details.ts';
 import { ClusterError, detailsOf, messageOf } from '../lib/errors.ts';
@@ -36,6 +37,11 @@ export class Responder {
 
   buffer(reply: FastifyReply, body: Buffer, status = 200): FastifyReply {
     return reply.code(status).headers(this.#json).send(body);
+  }
+
+  /** Sends JSON that is too long to be joined in one turn of the event loop. */
+  parts(reply: FastifyReply, parts: readonly Buffer[]): FastifyReply {
+    return reply.headers(this.#json).send(Readable.from(parts));
   }
 
   json(reply: FastifyReply, body: unknown, status = 200): FastifyReply {

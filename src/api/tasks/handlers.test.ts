@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { TaskState } from '../../model/task-state.ts';
 import { containerId } from '../../tasks/container-id.ts';
 import { filters, selfId, TestApi, web } from '../testing/fake-node.ts';
@@ -31,6 +31,19 @@ describe('GET /tasks', () => {
   ])('with filters %j lists %j', async (given, ids) => {
     const { list } = await someTasks();
     expect(await list(given)).toEqual(ids);
+  });
+
+  test('a long list is whole, and is made a thousand tasks in each turn', async () => {
+    const { api, list } = await someTasks();
+    const { store, clock } = api.node;
+    const ids = Array.from({ length: 3_500 }, (_, at) => `many${at}`);
+    const model = store.view.get('task', 't1') ?? expect.fail();
+    await store.batch([...ids.entries()], (tx, [at, id]) => tx.create('task', { ...model, id, slot: at + 3 }));
+    const defer = vi.spyOn(clock, 'defer').mockImplementation((run) => void setImmediate(run));
+    expect(await list({})).toEqual(['t1', 't2', 't3', ...ids]);
+    expect(defer).toHaveBeenCalledTimes(4);
+    expect(await list({ 'desired-state': ['shutdown'] })).toEqual(['t2']);
+    expect(await list({ 'desired-state': ['remove'] })).toEqual([]);
   });
 
   test('refuses what it does not know', async () => {

@@ -76,7 +76,7 @@ export function createPause({ clock }: ControlApiOptions): () => Promise<void> |
   return () => (pace?.spend(stepsPerTurn / batchStepsMax) ? pace.pause() : undefined);
 }
 
-/** Returns the error of a later batch. It is never `unavailable`, which says that nothing is done. */
+/** Returns a later batch's error. It is never `unavailable`, which says that nothing is done. */
 function explainInterruption(error: unknown): ClusterError {
   const { kind, message, details } = toClusterError(error);
   const text = `${message}\nOnly a part of the change is made. The same command again does the rest.`;

@@ -46,7 +46,7 @@ export function takesRotations(view: ClusterView, service: Service): boolean {
   return !isOneOff(service.spec.Labels) && (isJob(service) || !isMigration(view, service));
 }
 
-/** Returns a step for each user. Dependencies come first, so that their dependants wait for them. */
+/** Returns a step for each user. Dependencies come first, so that dependants wait for them. */
 export function planRotation(
   view: ClusterView,
   users: readonly Service[],

@@ -1,0 +1,131 @@
+/** Commands on more services than one batch has, and what completes them after an interruption. */
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { ServicesClient } from '../../../src/client/services.ts';
+import { sleep } from '../../../src/lib/clock.ts';
+import { ClusterError } from '../../../src/lib/errors.ts';
+import { batchStepsMax } from '../../../src/manager/controlapi/batches.ts';
+import type { Service } from '../../../src/model/objects.ts';
+import { Shell } from '../shell.ts';
+import { describeServer, healthy, Rig } from './rig.ts';
+
+const files = { secrets: ['pw'], configs: ['site'] };
+
+/** `web` depends on `api`, and so many idle services share their files that the two are in different batches. */
+function open(managers = 3): Promise<Rig> {
+  const idle = Array.from({ length: batchStepsMax }, (_, at) => [
+    `idle${at}`,
+    { image: 'idle:1', deploy: { replicas: 0 }, ...files },
+  ]);
+  const web = describeServer('web:1', { depends_on: { api: healthy }, ...files });
+  return Rig.open({ api: describeServer('api:1', files), ...Object.fromEntries(idle), web }, 0, managers);
+}
+
+/** Sends a request through a follower, and ends the leader after its first batch. Returns the error. */
+async function interrupt(rig: Rig, how: 'crash' | 'stop', method: string, request: object): Promise<ClusterError> {
+  const { world } = rig;
+  const leader = world.leader();
+  const { store } = leader.process;
+  const transact = store.transact.bind(store);
+  let isEnding = false;
+  vi.spyOn(store, 'transact').mockImplementation(async (build, origin) => {
+    const result = await transact(build, origin);
+    if (result?.services === undefined || isEnding) return result;
+    isEnding = true;
+    if (how === 'crash') leader.crash();
+    else await leader.process.raft.transferLeadership();
+    return result;
+  });
+  const { backend } = world.managers.find((one) => one !== leader).process.manager;
+  let failure: ClusterError | undefined;
+  world.run(
+    backend.call(method, request).then(
+      () => expect.fail('it was not interrupted'),
+      (error) => void (failure = error),
+    ),
+  );
+  await world.until(() => (failure && world.leader() ? undefined : 'no answer'), 60_000);
+  if (how === 'crash') world.run(leader.start());
+  await world.pass(20_000);
+  return failure;
+}
+
+const count = (rig: Rig, holds: (service: Service) => unknown) =>
+  [...rig.store.view.list('service')].filter(holds).length;
+const all = batchStepsMax + 2;
+
+describe.each(['crash', 'stop'] as const)('after a %s of the leader between two batches', (how) => {
+  const advice = how === 'stop' ? /The same command again does the rest/ : /./;
+
+  test('the same secret update or config update does the rest', async () => {
+    const rig = await open();
+    for (const [kind, name, revision] of [
+      ['secret', 'shop_pw', 2],
+      ['config', 'shop_site', 3],
+    ] as const) {
+      const { id, meta, spec } = rig.store.view[`${kind}ByName`](name);
+      const request = { id, version: meta.version, spec: { ...spec, Data: btoa('second') }, roll: true };
+      expect(await interrupt(rig, how, `${kind}.update`, request)).toMatchObject({
+        kind: 'deadline',
+        message: expect.stringMatching(advice),
+      });
+      expect(count(rig, (one) => one.revision === revision)).toBe(batchStepsMax - 1);
+      expect(await rig.run(`${kind} update -q ${name} -`, 'second')).toMatchObject({ code: 0, started: ['web:1'] });
+      expect(count(rig, (one) => one.revision === revision)).toBe(all);
+    }
+    expect(['api', 'web'].flatMap((key) => rig.listServing(key))).toEqual([
+      'api:1 second second',
+      'web:1 second second',
+    ]);
+  });
+
+  test('no dependant runs without its dependency, and the same stop or start does the rest', async () => {
+    const rig = await open();
+    for (const [verb, after] of [
+      ['stop', []],
+      ['start', ['api:1', 'web:1']],
+    ] as const) {
+      expect((await interrupt(rig, how, 'service.act', { verb, of: 'stack', id: 'shop' })).message).toMatch(advice);
+      expect(rig.listRunning()).toEqual(['api:1']);
+      expect((await rig.run(`stack ${verb} -q shop`)).code).toBe(0);
+      expect([rig.listRunning(), count(rig, (one) => one.stopped)]).toEqual([after, verb === 'stop' ? all : 0]);
+    }
+  });
+});
+
+test('a dependency that fails with the new password before the next batch holds its dependant', async () => {
+  const rig = await open(1);
+  const { store, world } = rig;
+  const transact = store.transact.bind(store);
+  vi.spyOn(store, 'transact').mockImplementation(async (build, origin) => {
+    const result = await transact(build, origin);
+    if (result?.services?.includes('shop_api')) await sleep(world.clock, 8_000);
+    return result;
+  });
+  rig.refuse('typo', 'api', 'web');
+  expect((await rig.run('secret update -q shop_pw -', 'typo')).code).toBe(1);
+  await world.pass(60_000);
+  expect([rig.getService('api').updateStatus.state, rig.listServing('web')]).toEqual(['paused', ['web:1 first plain']]);
+});
+
+test.each(['a lost connection', 'Ctrl-C'])(
+  'a rollback that %s interrupts prints the --to that completes it',
+  async (cause) => {
+    const rig = await Rig.open({ api: describeServer('api:1'), web: describeServer('web:1') });
+    await rig.deploy({ api: 'api:2', web: 'web:2' });
+    const handlers = new Set<() => void>();
+    const onInterrupt = (handle: () => void) => (handlers.add(handle), () => handlers.delete(handle));
+    const { rollback } = ServicesClient.prototype;
+    const spy = vi.spyOn(ServicesClient.prototype, 'rollback');
+    onTestFinished(() => spy.mockRestore());
+    spy.mockImplementationOnce(rollback).mockImplementationOnce(async () => {
+      if (cause === 'Ctrl-C') for (const handle of handlers) handle();
+      throw new ClusterError('unavailable', 'the line is cut');
+    });
+    const { code, stderr } = await new Shell(rig.world).run('stack rollback --with-secrets shop', undefined, {
+      onInterrupt,
+    });
+    const [, line] = /To complete it, run "tscluster (.*)"$/m.exec(stderr) ?? expect.fail(stderr);
+    expect([code, line]).toEqual([cause === 'Ctrl-C' ? 130 : 1, 'stack rollback --to 1 --with-secrets shop']);
+    expect([(await rig.run(line)).code, rig.listRunning()]).toEqual([0, ['api:1', 'web:1']]);
+  },
+);
