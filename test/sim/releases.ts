@@ -2,17 +2,27 @@
  * Checks that a slot is updated only when the new release has worked there, and that it returns to
  * its old release exactly when the new one never started. The hosts say what has run and answered.
  */
+import { sameTaskSpec } from '../../src/model/equal.ts';
 import type { Service, Task } from '../../src/model/objects.ts';
 import { listRoutedPorts } from '../../src/model/routes/routing.ts';
 import { TaskState } from '../../src/model/task-state.ts';
+import { constraintsMatch } from '../../src/model/values/constraint.ts';
 import type { ChangeEvent, ClusterView } from '../../src/model/view.ts';
 import { slotKey, slotOf, tasksInSlot } from '../../src/tasks/slot.ts';
-import { isKept, isWanted } from '../../src/tasks/task.ts';
+import { isKept, isRunningOn, isWanted } from '../../src/tasks/task.ts';
 import type { AgentHost } from './agent-host.ts';
 import { listenPort } from './programs.ts';
 import type { World } from './world.ts';
 
 const keyOf = (task: Task) => slotKey(task.serviceId, slotOf(task));
+
+/** Whether `other` runs just what `task` would, on a node that a new placement still allows. */
+function fillsIn(other: Task, task: Task, view: ClusterView): boolean {
+  const node = view.get('node', other.nodeId);
+  const { Placement } = task.spec;
+  if (other.specVersion >= task.specVersion || !isRunningOn(other, node)) return false;
+  return sameTaskSpec({ ...other.spec, Placement }, task.spec) && constraintsMatch(Placement?.Constraints, node);
+}
 
 export class Releases {
   readonly #world: World;
@@ -121,7 +131,7 @@ export class Releases {
       // The leader decides on what is committed, which stalled disks delay.
       if (task.pinned && this.#returnedAt.get(task.nodeId) >= service.updateStatus.completedAt) continue;
       const lacks = this.#lacks(task, service);
-      if (lacks)
+      if (lacks && !tasksInSlot(view, service.id, slotOf(task)).some((other) => fillsIn(other, task, view)))
         this.#world.fail(
           `the update of ${service.spec.Name} completes, but has never ${lacks} in slot ${slotOf(task)}`,
         );
