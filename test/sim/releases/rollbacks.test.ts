@@ -182,3 +182,19 @@ describe('--rollback-on-failure', () => {
     expect([code, besideOldCode, rig.listRunning()]).toEqual([1, [], ['api:1', 'web:1']]);
   });
 });
+
+test('a rollback keeps the new task, which alone listens, until the old release does', async () => {
+  const rig = await Rig.open({ web: describeServer('web:1') });
+  const site = { 'x-routes': ['a.test:80,tls=off'], 'x-progress-deadline': '1m' };
+  rig.services.site = describeServer('slow:1', site, { order: 'start-first', monitor: '8s' });
+  await rig.deploy({}, '-d');
+  await rig.world.pass(3_000);
+  await rig.update('site', '-d --image good:2');
+  await rig.world.pass(4_000);
+  expect(rig.listRunning('site')).toEqual(['good:2', 'slow:1']);
+  await rig.run('service rollback -d shop_site');
+  await rig.world.pass(6_000);
+  expect(rig.listRunning('site')).toContain('good:2');
+  await rig.world.pass(30_000);
+  expect(rig.listRunning('site')).toEqual(['slow:1']);
+});

@@ -123,8 +123,12 @@ function listOvertaken(wanted: readonly Task[], context: RoleContext): readonly 
   if (fresh === undefined || isCurrent(fresh, context)) return [];
   const old = listOldTasks(fresh, wanted);
   // A task that served on a node that is now silent ranks above one that has crashed, because it
-  // may still serve.
-  const rank = (task: Task) => Number(isServing(task)) + Number(isServingOn(task, context.nodeOf(task.nodeId)));
+  // may still serve. A task that refuses a port which the new one has open does not serve, even if
+  // its slot has never had that port.
+  const rank = (task: Task): number =>
+    isServing(task, listOpenPorts(fresh))
+      ? Number(isServing(task)) + Number(isServingOn(task, context.nodeOf(task.nodeId)))
+      : 0;
   return old.every((task) => rank(task) < rank(fresh)) ? old : [fresh];
 }
 
