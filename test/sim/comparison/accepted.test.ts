@@ -153,7 +153,7 @@ describe('a service that a deploy with a failed migration has added', () => {
     ['may not if it has served', { first: added('added:2 first') }, 'down'],
     ['may not once its migration has run', { schema: 2 }, 'down'],
     ['may not if it serves without that migration', { before: 1 }, 'down'],
-    ['may not after a later deploy', { last: deploy(2) }, 'down'],
+    ['may not after a later deploy that works on 0.8.0', { last: deploy(2) }, 'down'],
   ])('%s', (_, change, found) => expect(judge(play(change))).toBe(found));
 });
 

@@ -85,14 +85,19 @@ function isAsBeforeDeploy({ at, kind, subject }: Difference, pair: Pair): boolea
  */
 function isAddedWithoutMigration({ at, kind, subject }: Difference, { list, base, candidate }: Pair): boolean {
   const outcomes = candidate.outcomes.slice(0, at + 1);
-  const step = outcomes.findLastIndex(({ rollback }) =>
-    rollback?.told.some((line) => line.startsWith(`Not undone: shop_${subject} is new, and stays`)),
+  if (kind !== 'down' || outcomes.some((one) => listServing(one, subject).length > 0)) return false;
+  const [image] = listServing(base.outcomes[at], subject);
+  const needed = Number(image?.split(':')[1]);
+  const step = outcomes.findLastIndex(
+    ({ images, rollback }) =>
+      images[subject] === image &&
+      rollback?.told.some((line) => line.startsWith(`Not undone: shop_${subject} is new, and stays`)),
   );
-  if (kind !== 'down' || step < 0) return false;
-  const needed = Number(outcomes[at].images[subject].split(':')[1]);
+  const hasBeenDeployed = (later: number) =>
+    list.steps[later].actions.some(({ does }) => does === 'deploy') && base.outcomes[later].code === 0;
   return (
-    !list.steps.slice(step + 1, at + 1).some(({ actions }) => actions.some(({ does }) => does === 'deploy')) &&
-    outcomes.every((one) => listServing(one, subject).length === 0) &&
+    step >= 0 &&
+    outcomes.every((_, later) => later <= step || !hasBeenDeployed(later)) &&
     outcomes[at].schema < needed &&
     base.outcomes[at].schema === needed
   );
