@@ -34,7 +34,7 @@ export class RegisteredNode {
     this.#changedTasks.add(taskId);
   }
 
-  /** Marks the tasks that depend on this service or belong to it. Returns false if there is none. */
+  /** Marks the tasks of this service and of its dependants. Returns false if there is none. */
   dependenciesChanged(serviceName: string): boolean {
     const taskIds = [...this.#assignments.listDownstream(serviceName)];
     for (const taskId of taskIds) this.taskChanged(taskId);

@@ -154,7 +154,7 @@ export class Halt {
     if (this.#options.session.open) await this.#news.until(isOver, this.#over.signal);
   }
 
-  /** Waits until the `earlier` tasks have stopped, or until the task's grace period needs the time. */
+  /** Waits until the `earlier` tasks have stopped, or the task's grace period needs the time. */
   async #awaitTurn({ task, after, signalByMs }: Turn, earlier: Promise<unknown>): Promise<void> {
     if (after.length === 0) return;
     const { clock, log } = this.#options;
