@@ -112,7 +112,8 @@ async function runCounted(shell: Shell, line: string, isOld = false): Promise<Co
     run = method === 'GET' || path.includes('/plan/') ? run + 1 : 0;
     requests = Math.max(requests, run);
     const answer = await json.call(this, method, path, isOld ? makeOld(path, call) : call);
-    const route = path.replaceAll(/\/[a-z0-9]{25}\b/g, '/ID');
+    // A wait inspects a service instead of listing it, if that one happens to end after the others.
+    const route = path.replaceAll(/\/[a-z0-9]{25}\b/g, '/ID').replace(/^\/services\/app_s\d+$/, '/services');
     const text = JSON.stringify(answer) ?? '';
     // The number of the stack's own tasks depends on the moment, so only `leaks` judges them.
     if (route !== '/tasks') largest.set(route, Math.max(largest.get(route) ?? 0, text.length));
