@@ -155,6 +155,29 @@ describe('a refusal comes before the first write', () => {
     expect((await stack.rotate('secret', 'second')).services).toHaveLength(119);
   });
 
+  test('of a rotation by a limited access, once another stack uses its secret', async () => {
+    const { store, view, call } = await openStack(0);
+    const own = { Name: 'shop_pw', Labels: { [stackLabel]: 'shop' } };
+    const { id } = await call('secret.create', { spec: { ...own, Data: btoa('first') } });
+    const ContainerSpec = { Image: 'app:1', Secrets: [{ File, SecretID: id, SecretName: 'shop_pw' }] };
+    for (const at of upTo(60))
+      await call('service.create', { spec: { ...own, Name: `shop_${at}`, Mode: {}, TaskTemplate: { ContainerSpec } } });
+    await store.transact((tx) =>
+      tx.create('access', { id: 'ci', name: 'ci', limit: { stacks: ['shop'], grants: [] } }),
+    );
+    const rotate = (text: string) => {
+      const { id, meta } = view.secretByName('shop_pw') ?? expect.fail();
+      const spec = { ...own, Data: btoa(text) };
+      return call('secret.update', { id, version: meta.version, spec, roll: true, limitedTo: 'ci' });
+    };
+    expect((await rotate('second')).services).toHaveLength(60);
+    const { TaskTemplate } = (view.serviceByName('shop_0') ?? expect.fail()).spec;
+    await call('service.create', { spec: { Name: 'other', Labels: {}, Mode: {}, TaskTemplate } });
+    const { version } = view;
+    await expect(rotate('third')).rejects.toMatchObject({ kind: 'permission_denied' });
+    expect(view.version).toBe(version);
+  });
+
   test('of a start whose last two services would be two servers on one folder', async () => {
     const stack = await openStack(120, 80);
     await stack.act('stop');
