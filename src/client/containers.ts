@@ -68,6 +68,21 @@ export class ContainersClient {
     return undefined;
   }
 
+  /**
+   * Reads one sample of every running container, or with `all` of the ended ones too. `Errors` says
+   * why some are missing. Returns undefined from a manager of 0.8.0, which cannot do this.
+   */
+  async allStats(
+    all: boolean,
+  ): Promise<{ readonly Stats: readonly ApiStats[]; readonly Errors: readonly string[] } | undefined> {
+    try {
+      return await this.#http.json('GET', '/tscluster/containers/stats', { query: { all } });
+    } catch (error) {
+      if (isKind(error, 'not_found')) return undefined;
+      throw error;
+    }
+  }
+
   /** Reads a file or folder of a container, as a tar archive. */
   archive(container: string, path: string): AsyncGenerator<Buffer> {
     return this.#http.stream('GET', `/v${apiVersion}/containers/${enc(container)}/archive`, { query: { path } });

@@ -88,6 +88,30 @@ describe('stats', () => {
     await endTask(0);
     expect((await api.get('/containers/web/stats')).body).toMatchObject({ name, read: '0001-01-01T00:00:00Z' });
   });
+
+  test('of all containers take one question to each node, and name a node that is silent', async () => {
+    const { serviceId, nodeId, status } = api.node.store.view.get('task', taskId);
+    for (const letter of 'bcd') await api.node.addTask(letter.repeat(25), serviceId, { status });
+    await api.node.addTask('e'.repeat(25), serviceId, { status, nodeId: 'away' });
+    const { openStream } = api.node;
+    const asked: string[] = [];
+    api.node.openStream = async (id) => {
+      asked.push(id);
+      if (id === 'away') throw new ClusterError('deadline', 'node away does not answer');
+      return openStream(id);
+    };
+    const name = `/web.1.${taskId}`;
+    expect((await api.get('/tscluster/containers/stats')).body).toMatchObject({
+      Stats: [{ name, cpu_stats: { online_cpus: 4 } }],
+      Errors: ['node away does not answer'],
+    });
+    expect(asked.toSorted()).toEqual([nodeId, 'away'].toSorted());
+    await endTask(0);
+    expect((await api.get('/tscluster/containers/stats')).body['Stats']).toEqual([]);
+    expect((await api.get('/tscluster/containers/stats?all=1')).body['Stats']).toMatchObject([
+      { name, memory_stats: {} },
+    ]);
+  });
 });
 
 describe('attach and other streams', () => {

@@ -5,14 +5,17 @@ import { invalid } from '../../lib/errors.ts';
 import { writeTo } from '../../lib/write-to.ts';
 import type { Task } from '../../model/objects.ts';
 import { type ApiContext, freshView } from '../context.ts';
+import { parseFilters } from '../filters.ts';
 import { flag, param, pathId } from '../query.ts';
 import { streamReply } from '../stream.ts';
 import { hijack, pass } from '../upgrade.ts';
+import { sampleAll } from './all-stats.ts';
 import { forwardRecorder } from './audit.ts';
 import { stateOf } from './convert.ts';
 import { findContainer } from './find.ts';
 import { answer, openStream } from './node.ts';
 import { processTable } from './processes.ts';
+import { filterKeys, selectContainers } from './select.ts';
 import { containerStats } from './stats.ts';
 import { UsageFeeds } from './usage-feeds.ts';
 
@@ -43,6 +46,12 @@ export function addRunningContainerHandlers(app: FastifyInstance, context: ApiCo
       make: samples,
       failure: (message) => Buffer.from(`${JSON.stringify({ message })}\n`),
     });
+  });
+
+  // Extension: one sample of each container that `/containers/json` lists.
+  app.get('/tscluster/containers/stats', async (request, reply) => {
+    const selection = { filters: parseFilters('', filterKeys), all: flag(request, 'all'), images: [], clock };
+    return respond.json(reply, await sampleAll(context, selectContainers(freshView(context), selection)));
   });
 
   // Extension: a bidirectional byte stream to a container port.

@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander';
-import type { ApiStats, Client } from '../../client/index.ts';
+import { type ApiStats, type Client, DaemonError } from '../../client/index.ts';
 import { sleep } from '../../lib/clock.ts';
 import { binarySize, optionalPercent, percent } from '../../presentation/figures.ts';
 import type { Context } from '../context.ts';
@@ -39,13 +39,15 @@ async function showStats(ctx: Context, names: readonly string[], options: Option
   if (options.service ?? options.node)
     return showSums(ctx, names, { ...options, kind: options.node ? 'nodes' : 'services' });
   const client = await ctx.client();
-  const all = options.all === true ? { all: true as const } : {};
-  const wanted = async () => (names.length > 0 ? names : (await client.containers.list({}, all)).map(({ Id }) => Id));
+  const takeRound = async (before: ReadonlyMap<string, ApiStats>) => {
+    const { samples, errors } = await sample(client, names, options.all === true);
+    return { found: pairSamples(samples, before), errors };
+  };
   const refresh = refresher(ctx, options.stream);
-  let round = await sample(client, await wanted(), new Map());
+  let round = await takeRound(new Map());
   do {
     await sleep(ctx.clock, roundMs);
-    round = await sample(client, await wanted(), round.found);
+    round = await takeRound(round.found);
     const { found, errors } = round;
     refresh((to) => {
       const rows = sorted([...found.values()]);
@@ -59,22 +61,49 @@ async function showStats(ctx: Context, names: readonly string[], options: Option
   if (round.errors.size > 0) ctx.fail(1);
 }
 
+interface Samples {
+  readonly samples: readonly ApiStats[];
+  readonly errors: ReadonlySet<string>;
+}
+
 /**
- * Fetches one sample of each container's statistics. The command asks in rounds, because a stream
- * per container needs more connections than a client has.
+ * Fetches one sample of the named containers, or of all without `names`. The command asks in
+ * rounds, because a stream per container needs more connections than a client has.
  */
-async function sample(client: Client, names: readonly string[], before: ReadonlyMap<string, ApiStats>) {
-  const found = new Map<string, ApiStats>();
+async function sample(client: Client, names: readonly string[], all: boolean): Promise<Samples> {
+  if (names.length > 0) return sampleEach(client, names);
+  const answer = await client.containers.allStats(all);
+  if (answer !== undefined)
+    return {
+      samples: answer.Stats,
+      errors: new Set(answer.Errors.map((text) => describeError(new DaemonError(503, text)))),
+    };
+  const listed = await client.containers.list({}, all ? { all } : {});
+  return sampleEach(
+    client,
+    listed.map(({ Id }) => Id),
+  );
+}
+
+async function sampleEach(client: Client, names: readonly string[]): Promise<Samples> {
   const errors = new Set<string>();
-  const ask = async (name: string) => {
-    const stats = await client.containers.stats(name);
-    if (stats === undefined) return;
+  const asked = names.map((name) =>
+    client.containers.stats(name).catch((error: unknown) => void errors.add(describeError(error))),
+  );
+  return { samples: (await Promise.all(asked)).filter((stats) => stats !== undefined), errors };
+}
+
+/** Gives each sample the CPU figures of the round before, and returns them by container. */
+function pairSamples(
+  samples: readonly ApiStats[],
+  before: ReadonlyMap<string, ApiStats>,
+): ReadonlyMap<string, ApiStats> {
+  const pair = (stats: ApiStats): ApiStats => {
     const last = before.get(stats.id) ?? { ...stats, precpu_stats: stats.cpu_stats };
     const isNewer = stats.cpu_stats.system_cpu_usage !== last.cpu_stats.system_cpu_usage;
-    found.set(stats.id, isNewer ? { ...stats, precpu_stats: last.cpu_stats } : last);
+    return isNewer ? { ...stats, precpu_stats: last.cpu_stats } : last;
   };
-  await Promise.all(names.map((name) => ask(name).catch((error: unknown) => errors.add(describeError(error)))));
-  return { found, errors };
+  return new Map(samples.map((stats) => [stats.id, pair(stats)]));
 }
 
 function sorted(all: readonly ApiStats[]): readonly ApiStats[] {
