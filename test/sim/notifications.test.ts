@@ -1,6 +1,7 @@
 /** What a receiver outside hears of the simulated cluster. */
 
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
+import { ClusterError } from '../../src/lib/errors.ts';
 import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
 import { createAuthority } from '../../src/pki/root.ts';
 import { factsOf } from '../../src/problems/facts.ts';
@@ -71,6 +72,24 @@ test('a dead host gives one message within 90 s and one when it is back, whoever
   expect(await after(100_000)).toEqual([]);
   run.host('a1').start();
   expect(await after(100_000)).toEqual([expect.stringMatching(/2 problems over\nover: node a1.*\nover: service db/)]);
+});
+
+test('a leader that cannot store what it has sent repeats nothing, and holds back no later problem', async () => {
+  const { run, world, outside, after, elect } = await watched();
+  const { store } = world.leader().process;
+  let spy: ReturnType<typeof vi.spyOn> | undefined;
+  outside.answer = () => {
+    spy ??= vi.spyOn(store, 'transact').mockRejectedValue(new ClusterError('unavailable', 'the disk hangs'));
+    return ok();
+  };
+  run.host('a1').powerOff();
+  expect(await after(90_000)).toEqual([expect.stringContaining('node a1 is down')]);
+  expect(await after(70_000)).toEqual([]);
+  spy.mockRestore();
+  run.host('a2').powerOff();
+  expect(await after(90_000)).toEqual([expect.stringMatching(/1 new problem\ncritical: node a2 is down/)]);
+  await elect();
+  expect(await after(100_000)).toEqual([]);
 });
 
 test('a dead tunnel gives one message although its ends notice it minutes apart, and moves no task', async () => {

@@ -60,6 +60,11 @@ export class Notifier {
   #pending: PendingChanges = new Map();
   /** The inputs of the leader's last list of problems, and the monotonic time of that list. */
   #lastLook: { readonly inputs: string; readonly at: number } | undefined;
+  /**
+   * What this leader has sent and could not store, so that it repeats no message and delays no
+   * other. It counts while the stored notices are those in `over`.
+   */
+  #unstored: { readonly over: string; readonly status: NotifyStatus } | undefined;
   #pingAt = 0;
 
   constructor(options: NotifierOptions) {
@@ -157,7 +162,10 @@ export class Notifier {
 
   /** Notifies of the cluster's problems as of the time `monotonic`, and stores what was sent. */
   async #notify(problems: readonly Problem[], monotonic: number): Promise<void> {
-    const { notices = {}, missed = {}, failures } = this.#options.store.view.cluster()?.notified ?? {};
+    const stored = this.#options.store.view.cluster()?.notified;
+    const over = JSON.stringify(stored?.notices ?? {});
+    if (this.#unstored?.over !== over) this.#unstored = undefined;
+    const { notices = {}, missed = {}, failures } = this.#unstored?.status ?? stored ?? {};
     const notification = this.#decide(problems, { notices, missed }, { pending: this.#pending, monotonic });
     this.#pending = notification.pending;
     const hasMissed = Object.keys(notification.undelivered).length > Object.keys(missed).length;
@@ -167,14 +175,14 @@ export class Notifier {
     if (this.#isPaused) return lost && this.#store((last) => ({ ...last, ...lost }));
     // After a failure even an empty message is sent: only a message shows that the receiver works,
     // and the pings wait for that.
-    if (isEmpty(notification) && !failures?.notify)
-      return notification.hasEased ? this.#record('notify', undefined, notification.delivered) : undefined;
-    if (!(await this.#leads())) return;
-    const failure = await this.#post(notification);
-    if (failure !== undefined) return this.#record('notify', failure, lost);
-    // A leader that cannot store what it has sent pauses, so that it does not repeat the message at
-    // every look.
-    await this.#record('notify', undefined, notification.delivered).catch(() => this.#wait(retry.maxMs));
+    if (!isEmpty(notification) || failures?.notify) {
+      if (!(await this.#leads())) return;
+      const failure = await this.#post(notification);
+      if (failure !== undefined) return this.#record('notify', failure, lost);
+    } else if (!notification.hasEased && this.#unstored === undefined) return;
+    this.#unstored = { over, status: { ...notification.delivered, failures: {} } };
+    await this.#record('notify', undefined, notification.delivered);
+    this.#unstored = undefined;
   }
 
   async #ping(): Promise<void> {
