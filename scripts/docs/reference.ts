@@ -114,7 +114,7 @@ function ports(): readonly string[] {
 const restrictions: Readonly<Record<string, string>> = {
   'services.*.build': 'with [`--build`](../own-images.md)',
   'services.*.credential_spec': 'refused',
-  'services.*.depends_on': 'with conditions; a plain list is ignored',
+  'services.*.depends_on': "with conditions; a plain list orders only a host's shutdown",
   'services.*.device_cgroup_rules': 'on nodes with `--allow device`',
   'services.*.devices': 'on nodes with `--allow device`',
   'services.*.ipc': '`host`, on nodes with `--allow ipc`',

@@ -108,6 +108,7 @@ const ofSite = {
   drainTimeout: '3s',
   dependsOn: 'app_b=service_started',
   optionalDependencies: 'app_b',
+  stopsBefore: 'app_c',
   routes: 'a.test:81,tls=off',
   sticky: 'false',
   database: 'false',

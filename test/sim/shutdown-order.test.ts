@@ -110,6 +110,22 @@ test('without a manager, a node knows a dependency that another host has gained 
   expect(await run.finishJob()).toEqual(['worker', 'cache']);
 });
 
+test('a plain list orders the shutdown, also one that a deploy has added since, and in a circle', async () => {
+  // By their longer grace periods alone, the cache and the queue would stop first.
+  const slow = { image: 'cache:1', stop_grace_period: '10m' };
+  const services = { cache: slow, queue: slow, worker: { image: 'worker:1', stop_grace_period: '5m' } };
+  const run = await deployOnOneHost(services);
+  await run.deploy({
+    cache: { ...slow, depends_on: ['queue'] },
+    queue: { ...slow, depends_on: ['cache'] },
+    worker: { ...services.worker, depends_on: ['queue', 'absent'] },
+  });
+  run.world.run(run.host.shutDown());
+  await run.world.pass(10_000);
+  expect(run.listSignalled()).toEqual(['worker']);
+  expect((await run.finishJob()).toSorted()).toEqual(['cache', 'queue', 'worker']);
+});
+
 test('an exclusive database keeps its lease while it waits. Without managers it is halted, and does not fail', async () => {
   const run = await deployOnOneHost({ db: { ...db, 'x-exclusive': true }, worker });
   run.world.run(run.host.shutDown());

@@ -6,7 +6,7 @@ import { Loop } from '../../lib/loop.ts';
 import { Pace } from '../../lib/pace.ts';
 import type { ManagerPeer } from '../../model/messages/assignment.ts';
 import type { Cluster, Service } from '../../model/objects.ts';
-import { ownLabels } from '../../model/services/labels.ts';
+import { listNeededNames } from '../../model/services/labels.ts';
 import type { ChangeEvent } from '../../model/view.ts';
 import { isShuttingDown } from '../../tasks/halt.ts';
 import type { CommitEvent, Store } from '../store/port.ts';
@@ -101,9 +101,9 @@ export class Updates {
 
   /** Marks the tasks whose `upstream` a change of this service may have changed. */
   #markDependants(before: Service | undefined, after: Service | undefined): void {
-    const label = ownLabels.dependsOn.name;
+    const describe = (service: Service | undefined): string => listNeededNames(service?.spec.Labels).join();
     const name = (after ?? before)?.spec.Name;
-    if (name === undefined || before?.spec.Labels[label] === after?.spec.Labels[label]) return;
+    if (name === undefined || describe(before) === describe(after)) return;
     for (const [nodeId, node] of this.#options.nodes)
       if (node.dependenciesChanged(name)) this.#changedNodes.add(nodeId);
   }

@@ -20,7 +20,7 @@ import { find } from '../../model/lookup.ts';
 import { isPseudoNetwork } from '../../model/networks/network.ts';
 import { type Route, routeAddress } from '../../model/routes/route.ts';
 import { routesOf } from '../../model/routes/routing.ts';
-import { ownLabels, stackLabel } from '../../model/services/labels.ts';
+import { listNeededNames, ownLabels, stackLabel } from '../../model/services/labels.ts';
 import { oneOffLabel } from '../../model/services/one-off.ts';
 import type { Labels, Mount, PortConfig, ServiceSpec } from '../../model/spec.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
@@ -138,12 +138,12 @@ export function listServiceNeeds(view: ClusterView, limit: Limit, spec: ServiceS
     .filter((other) => other.Labels[stackLabel] !== undefined && !owns(limit, other));
   // Depending on another stack's service is a need, because a dependant turns a job into a
   // migration, and decides when a service stops.
-  const dependencies = ownLabels.dependsOn.read(spec.Labels).filter(({ name }) => !ownsName(limit, name));
+  const dependencies = listNeededNames(spec.Labels).filter((name) => !ownsName(limit, name));
   return [
     ...listUnfree(serviceVerdicts, spec),
     ...listUnfree(labelRows, pickSettings(spec.Labels)),
     ...needStackLabel(limit, Labels, 'labels'),
-    ...dependencies.map(({ name }) => ({ what: `a dependency on ${name}`, key: 'depends_on' })),
+    ...dependencies.map((name) => ({ what: `a dependency on ${name}`, key: 'depends_on' })),
     ...followed.map(({ Name }) => ({ what: `a constraint on ${Name}`, key: 'deploy' })),
     ...listNetworkNeeds(view, limit, spec),
     ...listFiles(view, spec).flatMap(({ kind, file, key }) =>

@@ -2,7 +2,7 @@
 
 import type { Service } from '../../model/objects.ts';
 import { hasSchedule } from '../../model/services/job.ts';
-import { ownLabels, type StartCondition } from '../../model/services/labels.ts';
+import { listNeededNames, ownLabels, type StartCondition } from '../../model/services/labels.ts';
 import { isStopped } from '../../model/services/stopped.ts';
 import type { Labels } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
@@ -82,14 +82,26 @@ export function isOff(service: Pick<Service, 'spec' | 'stopped'>): boolean {
   return isStopped(service) || service.spec.Mode.Replicated?.Replicas === 0;
 }
 
-/** Collects `first` and the names of all that it depends on, also by way of others. */
+/** Collects `first` and the names of all that it waits for, also by way of others. */
 export function collectUpstream(view: ClusterView, first: string, onlyMigrations = false): ReadonlySet<string> {
+  return collectNames(view, first, (labels) =>
+    ownLabels.dependsOn.read(labels).flatMap((next) => (!onlyMigrations || mustComplete(next) ? next.name : [])),
+  );
+}
+
+/** Does what `collectUpstream` does, and also follows the dependencies without a condition. */
+export function collectNeeded(view: ClusterView, first: string): ReadonlySet<string> {
+  return collectNames(view, first, listNeededNames);
+}
+
+function collectNames(
+  view: ClusterView,
+  first: string,
+  listNext: (labels: Labels | undefined) => readonly string[],
+): ReadonlySet<string> {
   const names = new Set([first]);
   // The loop also visits the names that it adds.
-  for (const name of names) {
-    for (const next of ownLabels.dependsOn.read(view.serviceByName(name)?.spec.Labels))
-      if (!onlyMigrations || mustComplete(next)) names.add(next.name);
-  }
+  for (const name of names) for (const next of listNext(view.serviceByName(name)?.spec.Labels)) names.add(next);
   return names;
 }
 

@@ -4,7 +4,7 @@ import { groupBy } from '../../lib/group-by.ts';
 import { stopGraceMs } from '../../model/defaults.ts';
 import type { AssignedTask } from '../../model/messages/assignment.ts';
 import { isServer } from '../../model/routes/routing.ts';
-import { ownLabels } from '../../model/services/labels.ts';
+import { listNeededNames } from '../../model/services/labels.ts';
 import { identifyDatabase } from '../../model/volumes/database-servers.ts';
 
 /**
@@ -82,7 +82,7 @@ function collectNeeds(first: string, byService: ReadonlyMap<string, readonly Ass
   // The loop also visits the names that it adds.
   for (const name of names) {
     for (const { upstream, serviceLabels } of byService.get(name) ?? [])
-      for (const next of upstream ?? ownLabels.dependsOn.read(serviceLabels).map((one) => one.name)) names.add(next);
+      for (const next of upstream ?? listNeededNames(serviceLabels)) names.add(next);
   }
   return names;
 }
