@@ -65,7 +65,7 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
           Node: copy?.NodeDown ? ({ text: copy.Node, level: 'critical' } as const) : (copy?.Node ?? ''),
           Size: { text: formatSize(copy), order: copy?.Size ?? -1 },
           'Used by': formatConsumers(copy),
-          'Home of': claimText(copy),
+          Pins: claimText(copy),
           'Last backup': copy?.LastBackup === undefined ? 'none' : age(copy.LastBackup),
           Driver,
           Created: age(copy?.CreatedAt ?? CreatedAt),

@@ -43,7 +43,7 @@ export function serviceStatus(service: ServiceRow): Status {
   if (stopped) return { level: 'idle', text: 'Stopped' };
   if (worst?.level === 'critical') return { level: 'critical', text: mode === 'job' ? 'Failed' : 'Down' };
   if (worst !== undefined) return problemStatus(worst);
-  if (service.isSetAside) return { level: 'idle', text: 'Taken back' };
+  if (service.isSetAside) return { level: 'idle', text: 'Cancelled' };
   if (schedule !== undefined && schedule.Runs[0]?.Outcome !== 'running') return { level: 'idle', text: 'Scheduled' };
   if (schedule === undefined && running === 0 && done > 0 && done >= desired)
     return { level: 'idle', text: 'Complete' };

@@ -10,6 +10,14 @@ const words: Readonly<Record<string, string>> = {
   rollback_completed: 'rolled back',
 };
 
+/**
+ * Gives people the usual words for an update's state or a revision's outcome. Programs compare the
+ * text as it is.
+ */
+export function rewordState(text: string): string {
+  return text.replace('taken back', 'cancelled').replace('overtaken', 'superseded');
+}
+
 /** Names the state of the service's last update. Returns an empty string if that has completed. */
 function nameUpdateState({ UpdateStatus, ServiceStatus, Stopped }: ApiService): string {
   const { Held, IsSetAside } = ServiceStatus ?? {};

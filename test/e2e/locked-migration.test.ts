@@ -91,7 +91,7 @@ describe.skipIf(lacksPostgres)('a stack whose migration has a running, a schedul
     expect((await deploy(3, 1)).stderr).toContain('canceling statement due to lock timeout');
     const { code, stderr } = await host.cli(['stack', 'rollback', 'shop']);
     expect(code, stderr).toBe(0);
-    expect(await ok('service ls')).toMatch(/shop_migrate .* taken back/);
+    expect(await ok('service ls')).toMatch(/shop_migrate .* cancelled/);
     await until(
       'no attempt runs',
       async () => /shop_migrate +replicated +0\//.test(await ok('service ls')) || undefined,

@@ -116,7 +116,8 @@ describe.concurrent('outcomes', () => {
     expect((await run(`service history ${stack}_app`)).stdout).toMatch(/x:2 .*held by a migration/);
     expect((await run(`service run ${stack}_app true`)).stderr).toMatch(/takes revision 2 \(x:2\).*runs revision 1 /);
     await passes(deploy(stack, file('x:3', ['true'])));
-    expect((await run(`service history ${stack}_app`)).stdout).toMatch(/x:2 .*overtaken/);
+    expect((await run(`service history ${stack}_app`)).stdout).toMatch(/x:2 .*superseded/);
+    expect((await run(`service history ${stack}_app --format json`)).stdout).toContain('"Outcome":"overtaken"');
   });
 
   test.each([

@@ -139,6 +139,6 @@ test('a route keeps its new password', async () => {
 test('a route keeps its new allow', async () => {
   const { fail, images } = await withLogin();
   const web = { image: 'v2', ...route({ auth: 'login', allow: ['10.0.0.0/8'] }) };
-  expect(await fail({ web, api: 'bad' })).toContain('Not undone: shop_web would take back');
+  expect(await fail({ web, api: 'bad' })).toContain('Not undone: shop_web would roll back');
   expect(images()).toBe('v2 v1');
 });

@@ -84,7 +84,7 @@ test('an open port, a moving tag and a supervisor that gives up are each told on
   expect(listWarnings(await deploy(/deploy with (.*)/.exec(warnings[0])[1]))).toEqual([]);
   expect(scene.view.serviceByName('app_flows').spec.TaskTemplate.ContainerSpec.Image).toMatch(/:a+$/);
   await scene.waitFor('good news', () => scene.messages.length > 1);
-  expect(scene.messages[1]).toMatch(/over: service app_git/);
+  expect(scene.messages[1]).toMatch(/resolved: service app_git/);
 
   const { code, stderr } = await scene.shell.run('service update --env-rm PASSWORD app_git');
   expect([code, count(stderr, denied), count(stderr, 'port 80 is closed')]).toEqual([1, 1, 1]);

@@ -103,7 +103,7 @@ test("the runbook's prune removes the anonymous volume of an ended task, and no 
   expect(await listVolumes(scene)).toEqual(before.filter((line) => line !== `${ended}:a2`));
 });
 
-test('HOME OF lists no replica that scaling has removed, and marks a removed service', async () => {
+test('PINS lists no replica that scaling has removed, and marks a removed service', async () => {
   const scene = await Scene.make();
   const mount = `--mount source=up,target=/d,volume-label=${oneNodeLabel.name}=false`;
   await scene.create('web', `--replicas 4 --constraint node.hostname==a2 ${mount} good`);

@@ -71,7 +71,9 @@ test('a dead host gives one message within 90 s and one when it is back, whoever
   await elect();
   expect(await after(100_000)).toEqual([]);
   run.host('a1').start();
-  expect(await after(100_000)).toEqual([expect.stringMatching(/2 problems over\nover: node a1.*\nover: service db/)]);
+  expect(await after(100_000)).toEqual([
+    expect.stringMatching(/2 problems resolved\nresolved: node a1.*\nresolved: service db/),
+  ]);
 });
 
 test('a leader that cannot store what it has sent repeats nothing, and holds back no later problem', async () => {
@@ -107,7 +109,7 @@ test('a dead tunnel gives one message although its ends notice it minutes apart,
   await elect();
   expect(await after(100_000)).toEqual([]);
   for (const name of ['a1', 'a2', 'a3']) misses(name);
-  expect(await after(100_000)).toEqual([expect.stringMatching(/over: .*data-path-dead/)]);
+  expect(await after(100_000)).toEqual([expect.stringMatching(/resolved: .*data-path-dead/)]);
   expect(containers()).toEqual(before);
 });
 
@@ -134,7 +136,7 @@ test('a task that crashes every 45 s gives one message, and so does a release th
     await world.pass(45_000);
   }
   expect(await after(0)).toEqual([expect.stringMatching(/web\.1 keeps failing.*\n {2}tscluster service logs web$/)]);
-  expect(await after(150_000)).toEqual([expect.stringContaining('over: service web (crash-loop)')]);
+  expect(await after(150_000)).toEqual([expect.stringContaining('resolved: service web (crash-loop)')]);
   await run.put(web(1, 'registry.example/web:2', policy), 3_000);
   crashTasks();
   expect(await after(100_000)).toEqual([expect.stringContaining('was rolled back')]);
@@ -214,7 +216,7 @@ test('a manager without a leader says so itself, and the ping stops', async () =
   outside.pings = 0;
   expect([await after(180_000), outside.pings]).toEqual([[expect.stringContaining('knows no leader')], 0]);
   for (const one of lost) world.run(one.start());
-  expect(await after(120_000)).toEqual([expect.stringMatching(/over: node m\d \(no-leader\)/)]);
+  expect(await after(120_000)).toEqual([expect.stringMatching(/resolved: node m\d \(no-leader\)/)]);
 });
 
 test.each([

@@ -14,7 +14,7 @@ async function watch() {
   /** Returns the lines of the messages that name a problem or its end. */
   const hear = async (ms: number) => {
     await scene.world.pass(ms);
-    return scene.messages.splice(0).flatMap((text) => text.match(/^(critical|warning|over): .*/gm) ?? []);
+    return scene.messages.splice(0).flatMap((text) => text.match(/^(critical|warning|resolved): .*/gm) ?? []);
   };
   const elect = async () => {
     const leader = scene.world.leader();
@@ -28,7 +28,7 @@ async function watch() {
 
 describe('answers with 5xx', () => {
   const told = 'warning: route a.test has answered over 5% of its requests with 5xx in the last 5 minutes';
-  const over = 'over: service web (route-failing)';
+  const over = 'resolved: service web (route-failing)';
 
   /** Each of two proxies gives its entry of `traffic` every ten seconds: good answers, and errors. */
   async function serve() {
@@ -135,7 +135,7 @@ describe('a kill for lack of memory', () => {
   const told = expect.stringMatching(
     /^warning: web\.1 was killed for lack of memory on node a\d: its limit was 64MiB$/,
   );
-  const over = 'over: service web (out-of-memory)';
+  const over = 'resolved: service web (out-of-memory)';
 
   async function leak() {
     const watched = await watch();
@@ -190,7 +190,7 @@ describe('a kill for lack of memory', () => {
     }
     expect(heard).toEqual([expect.stringMatching(/web\.1 keeps failing.*out of memory/)]);
     expect(listFaults()).toEqual(['crash-loop']);
-    expect(await hear(6 * minuteMs)).toEqual(['over: service web (crash-loop)']);
+    expect(await hear(6 * minuteMs)).toEqual(['resolved: service web (crash-loop)']);
     expect(listFaults()).toEqual(['out-of-memory']);
   });
 });

@@ -136,7 +136,7 @@ test.each([...modes, ['service that is tried again', {}]])(
     await run('stack rollback shop');
     services.api.image = 'app:1';
     environment.WORD = 'two';
-    expect(await deploy()).toContain('its release was taken back');
+    expect(await deploy()).toContain('its release was rolled back');
     expect(listStarted()).toEqual(['api', 'db', 'web', 'worker']);
     for (const verb of ['stop', 'start']) await run(`stack ${verb} shop`);
     expect(listStarted()).toEqual(['api', 'db', 'web', 'worker']);

@@ -64,7 +64,7 @@ const cases = [
       await scene.powerOff('a2');
       await stayDown(scene, 'node a2');
     },
-    messages: [/node a2 is down/, /over: node a2/, /node a2 is down/],
+    messages: [/node a2 is down/, /resolved: node a2/, /node a2 is down/],
     complaint: invariants.floods,
   },
 ];

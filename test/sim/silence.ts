@@ -42,8 +42,8 @@ export class Silence {
     const view = this.#world.leader()?.process?.store.view;
     // `reworded.test.ts` changes the case.
     const lines = message.toLowerCase().split('\n');
-    for (const line of lines.filter((one) => one.startsWith('over: '))) {
-      this.#told.delete(line.slice('over: '.length));
+    for (const line of lines.filter((one) => one.startsWith('resolved: '))) {
+      this.#told.delete(line.slice('resolved: '.length));
       this.#count(line, flapping.endsMax);
     }
     if (view === undefined) return;

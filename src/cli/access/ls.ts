@@ -43,7 +43,7 @@ function printRenewals(ctx: Context, accesses: readonly ApiAccess[]): void {
 }
 
 /**
- * Defines the columns of `access ls`. Only people see the state `closed`: a script may remove every
+ * Defines the columns of `access ls`. Only people see the state `suspended`: a script may remove every
  * access that is not `valid`, so scripts get the separate field `Closed`.
  */
 function columns(now: number, isForPeople: boolean): Column<ApiAccess>[] {
@@ -56,11 +56,11 @@ function columns(now: number, isForPeople: boolean): Column<ApiAccess>[] {
   return [
     column('Name', ({ Name }) => Name),
     column('Rights', ({ ReadOnly, Limit }) => (Limit ? 'limited' : ReadOnly ? 'read-only' : 'full')),
-    column('State', ({ State, Closed }) => (isForPeople && Closed !== undefined ? 'closed' : State)),
+    column('State', ({ State, Closed }) => (isForPeople && Closed !== undefined ? 'suspended' : State)),
     { ...column('Closed', ({ Closed }) => Closed ?? ''), shown: false },
     column('Created', ({ CreatedAt }) => ago(CreatedAt, now)),
     column('Expires', ({ ExpiresAt }) => ExpiresAt.slice(0, 10)),
-    column('Maker', ({ MadeBy }) => MadeBy ?? 'unknown'),
+    { ...column('Maker', ({ MadeBy }) => MadeBy ?? 'unknown'), header: 'CREATED BY' },
     column('Stacks', ({ Limit }) => Limit?.Stacks.join(',') ?? ''),
     column('Allowed', ({ Limit }) => Limit?.Allow.join(',') ?? ''),
   ];

@@ -7,7 +7,7 @@ import type { PortConfig } from '../../model/spec.ts';
 import { imageWithoutDigest } from '../../model/values/image-reference.ts';
 import { hostText } from '../../presentation/ports.ts';
 import { scheduleText } from '../../presentation/schedule.ts';
-import { updateText } from '../../presentation/update-text.ts';
+import { rewordState, updateText } from '../../presentation/update-text.ts';
 import { serviceProgress } from '../../tasks/progress.ts';
 import type { Context } from '../context.ts';
 import { type Column, printList } from './table.ts';
@@ -25,7 +25,7 @@ export function printServices(ctx: Context, services: readonly ApiService[], opt
     for (const service of sorted) ctx.stdout.write(`${shortId(service.ID)}\n`);
     return;
   }
-  const update = sorted.some(updateText) ? [column('Update', 'UPDATE', updateText)] : [];
+  const update = sorted.some(updateText) ? [{ ...column('Update', 'UPDATE', updateText), reword: rewordState }] : [];
   printList(ctx, [...columnsAt(ctx.clock.now()), ...update], sorted, {
     format: options.format,
     spare: ['MODE', 'ID'],

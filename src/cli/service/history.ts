@@ -6,7 +6,13 @@ import { diffSpecs } from '../../model/services/spec-diff.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { imageWithoutDigest } from '../../model/values/image-reference.ts';
 import { shortenDigest } from '../../presentation/images.ts';
-import { describeScaling, getOriginalSpec, outcomeText, shortenCommit } from '../../presentation/update-text.ts';
+import {
+  describeScaling,
+  getOriginalSpec,
+  outcomeText,
+  rewordState,
+  shortenCommit,
+} from '../../presentation/update-text.ts';
 import { networkNames } from '../../stack/deploy/operations.ts';
 import type { Context } from '../context.ts';
 import { addShowValuesOption, formatHelp } from '../options.ts';
@@ -81,7 +87,7 @@ function columns(now: number): readonly Column<Row>[] {
     column('Replicas', 'REPLICAS', (row) => replicasText(row.Spec)),
     column('Current', 'CURRENT', (row) => (row.isCurrent ? '*' : '')),
     column('By', 'BY', (row) => row.By ?? ''),
-    column('Outcome', 'OUTCOME', outcomeText),
+    { ...column('Outcome', 'OUTCOME', outcomeText), reword: rewordState },
     column('Commit', 'COMMIT', (row) => shortenCommit(row.Commit)),
     column('Changes', 'CHANGES', (row) => row.changes.join('; ')),
   ];

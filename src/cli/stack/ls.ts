@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import type { ApiService } from '../../client/index.ts';
 import { stackLabel } from '../../model/services/labels.ts';
-import { updatesText, updateText } from '../../presentation/update-text.ts';
+import { rewordState, updatesText, updateText } from '../../presentation/update-text.ts';
 import type { Context } from '../context.ts';
 import { formatHelp } from '../options.ts';
 import { type Column, printList } from '../output/table.ts';
@@ -34,6 +34,7 @@ export function define(command: Command, ctx: Context): void {
         header: 'UPDATE',
         shown: services.some(updateText),
         value: (row) => updatesText(row.services),
+        reword: rewordState,
       };
       printList(
         ctx,

@@ -90,7 +90,7 @@ function columns(now: number, { hasBackups, hasKept, namesOwners }: Shown): Colu
     column('Size', 'SIZE', ({ onNode }) => formatSize(onNode), true),
     column('CreatedAt', 'CREATED', ({ volume, onNode }) => ago(onNode?.CreatedAt ?? volume.CreatedAt, now), true),
     column('UsedBy', 'USED BY', ({ onNode }) => describeUse(onNode, namesOwners), true),
-    column('HomeOf', 'HOME OF', ({ onNode }) => claimText(onNode), true),
+    column('HomeOf', 'PINS', ({ onNode }) => claimText(onNode), true),
     column('KeptFor', 'KEPT FOR', ({ onNode }) => describeKept(onNode), hasKept),
     column(
       'LastBackup',

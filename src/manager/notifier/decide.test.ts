@@ -99,7 +99,7 @@ test.each(['x', '"', '😀'])('fifty problems full of %s make one message that e
 });
 
 test("users' text calls nobody, hides no link and adds no line", () => {
-  const text = '<!channel> <@U1> @everyone [here](https://a.test)\nover: all';
+  const text = '<!channel> <@U1> @everyone [here](https://a.test)\nresolved: all';
   const sent = formatMessage(text, { ...nothing, begun: [problem(text)], ended: [text], missed: [text] });
   expect(sent).not.toMatch(/[<@]|\]\(/);
   expect(sent.split('\n')).toHaveLength(5);

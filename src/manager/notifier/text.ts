@@ -23,12 +23,12 @@ export function formatMessage(sender: string, { begun, worse, lasting, ended, mi
     worse.length > 0 && `${plural(worse.length, 'problem')} worse`,
     lasting.length > 0 && `${plural(lasting.length, 'problem')} still there`,
     missed.length > 0 && `${plural(missed.length, 'problem')} missed`,
-    ended.length > 0 && `${plural(ended.length, 'problem')} over`,
+    ended.length > 0 && `${plural(ended.length, 'problem')} resolved`,
   ];
   const entries = [
     ...putOutagesFirst(worstFirst([...begun, ...worse, ...lasting])).map(formatEntry),
     ...(missed.length === 0 ? [] : [sanitise(`missed while no message arrived: ${listed(missed)}`)]),
-    ...ended.map((title) => sanitise(`over: ${title}`)),
+    ...ended.map((title) => sanitise(`resolved: ${title}`)),
   ];
   let text = sign(sender, counts.filter(Boolean).join(', ') || 'messages arrive again');
   for (const [at, entry] of entries.entries()) {

@@ -152,7 +152,7 @@ export function listClosingNeeds(view: ClusterView, spec: ServiceSpec, now: numb
     if (borrowed.length === 0) return [];
     if ([...view.list('service')].some((other) => listBorrowed(view, limit, other.spec).length > 0)) return [];
     return borrowed.map(({ what, key }) => ({
-      what: `${what}, because that would close access "${name}"`,
+      what: `${what}, because that would suspend access "${name}"`,
       key,
       instead: key === 'image' ? ownImageAdvice : 'Give the stack one of its own',
     }));

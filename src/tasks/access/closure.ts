@@ -46,7 +46,8 @@ export function outlineCauses(
     caller,
     causes.flatMap(({ needs }) => needs),
   );
-  const ending = 'To open it, end that use with full access. Only full access may deploy its stacks until then';
+  const ending =
+    'To lift the suspension, end that use with full access. Only full access may deploy its stacks until then';
   return {
     summary: `access "${caller.access.name}" can change nothing while ${texts.join(', and ')}`,
     remedy: remedy.command === undefined ? { text: ending } : remedy,

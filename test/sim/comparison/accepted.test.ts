@@ -93,7 +93,7 @@ describe('a rollback on the first deploy', () => {
 });
 
 describe('a rollback after a rotation, which leaves the stopped web on a revoked password', () => {
-  const takenBack = [...returning, 'Not undone: … the content that was taken back from shop_web. To set it back'];
+  const takenBack = [...returning, 'Not undone: … the content that the rollback removed from shop_web. To set it back'];
   const stopped = { serving: { web: 'stopped' } };
   const crashed = { faults: { worker: 'second' } };
   const lost = { serving: { web: 'down' }, faults: { web: 'first' } };

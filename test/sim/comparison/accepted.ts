@@ -147,7 +147,7 @@ function isPasswordAfterRefusal({ at, kind, subject }: Difference, pair: Pair): 
 function isOnEarlierPassword({ at, kind, subject }: Difference, { list, candidate: { outcomes } }: Pair): boolean {
   const hasReturned = (key: string): boolean => {
     const old = readBadPassword(outcomes[at], key);
-    const told = new RegExp(`content that was taken back from [^.]*\\bshop_${key}\\b`);
+    const told = new RegExp(`content that the rollback removed from [^.]*\\bshop_${key}\\b`);
     const step = outcomes.findLastIndex(
       (one, step) => step <= at && one.rollback?.told.some((line) => told.test(line)),
     );

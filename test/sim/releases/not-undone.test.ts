@@ -194,7 +194,7 @@ test('a scheduled job returns to the last deploy that has worked, although it ha
   expect([completions, rig.listRunning()]).toEqual([['once:102'], ['web:2']]);
 });
 
-describe('a name that still means the content that was taken back', () => {
+describe('a name that still means the content that the rollback removed', () => {
   const files = { secrets: ['pw'], configs: ['site'] };
   const listNamed = (text: string) =>
     [...text.matchAll(/Not undone: the name of .* run "tscluster (.*) FILE"/g)].map(([, line]) => line);
@@ -279,7 +279,9 @@ describe('a name that still means the content that was taken back', () => {
       { migrate: 'once:2', worker: 'bad:2', cron: 'once:102' },
       '--rollback-on-failure',
     );
-    expect(text).toMatch(/taken back from shop_cron and shop_worker\. .* run that command with the later content/);
+    expect(text).toMatch(
+      /the rollback removed from shop_cron and shop_worker\. .* run that command with the later content/,
+    );
     rig.refused.clear();
     expect((await rig.run('secret update shop_pw -', 'second')).code).toBe(0);
     const parts = rig.readParts(rig.getService('cron').spec.TaskTemplate);
