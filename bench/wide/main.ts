@@ -8,7 +8,7 @@ import { dockerClients } from '../../test/support/docker-client.ts';
 import { layOutPackage } from '../swarm/packaged.ts';
 import { Cluster, type Cost, type Programs } from './cluster.ts';
 import { atOnceFlags, type Size, sizes } from './contents.ts';
-import { formatTable, pickWorst, type Result, rate } from './report.ts';
+import { formatCost, formatTable, pickWorst, type Result, rate } from './report.ts';
 import { type ClientName, findMismatches, type Row, rows, untimed } from './rows.ts';
 
 /** A row through one client. */
@@ -37,15 +37,15 @@ function selectRuns(words: readonly string[]): readonly Run[] {
 
 /** Returns the cost of each run that has worked, and reports the others. */
 async function measureAll(runs: readonly Run[], size: Size, programs: Programs): Promise<ReadonlyMap<Run, Cost>> {
-  console.error(`Filling a cluster of ${size.times} times the usual size`);
   const cluster = await Cluster.start(size, programs);
   const costs = new Map<Run, Cost>();
   for (const run of runs) {
-    console.error(run.name);
     try {
-      costs.set(run, await cluster.measure(run.row, run.client, run.line));
+      const cost = await cluster.measure(run.row, run.client, run.line);
+      costs.set(run, cost);
+      console.error(`${size.times}× ${run.name}: ${formatCost(cost)}`);
     } catch (error) {
-      console.error(`FAILED: ${messageOf(error)}`);
+      console.error(`${size.times}× ${run.name} FAILED: ${messageOf(error)}`);
     }
   }
   await cluster.stop();
@@ -60,8 +60,10 @@ const runs = selectRuns(process.argv.slice(2));
 const docker = dockerClients().findLast(({ path }) => path !== undefined)?.path;
 if (docker === undefined) throw new Error("Docker's client is missing: scripts/setup peer gets it");
 const programs = { ...(await layOutPackage()), docker };
-const usualCosts = await measureAll(runs, sizes.usual, programs);
-const largeCosts = await measureAll(runs, sizes.large, programs);
+const [usualCosts, largeCosts] = await Promise.all([
+  measureAll(runs, sizes.usual, programs),
+  measureAll(runs, sizes.large, programs),
+]);
 
 const results: Result[] = [];
 const failed: string[] = [];

@@ -34,6 +34,11 @@ export function pickWorst(results: readonly Result[]): readonly Result[] {
   return results.toSorted((a, b) => rate(b) - rate(a)).slice(0, 10);
 }
 
+export function formatCost({ clientMs, daemonMs, requests, trips, bytes, pauseMs }: Cost): string {
+  const times = `client ${Math.ceil(clientMs)} ms, nodes ${Math.ceil(daemonMs)} ms, pause ${Math.ceil(pauseMs)} ms`;
+  return `${times}, requests ${requests}, trips ${trips}, ${Math.ceil(bytes / 1000)} kB`;
+}
+
 export function formatTable(results: readonly Result[]): string {
   const head = ['command', 'client, ms', 'nodes, ms', 'requests', 'trips', 'kB', 'pause, ms', 'most growth', 'verdict'];
   const body = results.map((result) => {

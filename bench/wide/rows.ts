@@ -54,8 +54,11 @@ const readsOfOurs = [
   ...['node update --availability drain --dry-run n3', 'service update --dry-run --env-add A=1 many'],
 ];
 
+/** Any write does it. Otherwise the second client would get the API's cached answer to the first. */
+const emptyCache = 'docker node update --label-add change=$RANDOM $SPARE';
+
 const reads: readonly Row[] = [
-  ...readsOfBoth.map((line): Row => ({ line, docker })),
+  ...readsOfBoth.map((line): Row => ({ line, docker, before: emptyCache })),
   ...readsOfOurs.map((line) => ({ line })),
   { line: 'stack diff -c shop.yaml new', exits: 1 },
   { line: 'backup verify state', before: 'tscluster backup state' },
