@@ -5,7 +5,7 @@
  */
 
 import { ClusterError, toClusterError } from '../../lib/errors.ts';
-import { Pace, stepsPerTurn } from '../../lib/pace.ts';
+import { Pace } from '../../lib/pace.ts';
 import type { Service } from '../../model/objects.ts';
 import { entryBytesMax, tooLarge } from '../store/codec.ts';
 import type { Store, Transaction } from '../store/port.ts';
@@ -14,6 +14,8 @@ import { warnOfHolds } from './services/hold-warnings.ts';
 
 /** The leader builds a batch in one turn of its event loop. */
 export const batchStepsMax = 50;
+/** Checking a service takes up to a millisecond, and a turn also has other work. */
+const stepsPerService = 50;
 /** Leaves room for what the objects gain between the dry run and the batch. */
 const batchBytesMax = entryBytesMax / 3;
 
@@ -73,7 +75,7 @@ async function planBatches(options: ControlApiOptions, steps: readonly Step[]): 
 /** Returns the function to await after the work on each service. It ends a turn that is full. */
 export function createPause({ clock }: ControlApiOptions): () => Promise<void> | undefined {
   const pace = clock && new Pace(clock);
-  return () => (pace?.spend(stepsPerTurn / batchStepsMax) ? pace.pause() : undefined);
+  return () => (pace?.spend(stepsPerService) ? pace.pause() : undefined);
 }
 
 /** Returns a later batch's error. It is never `unavailable`, which says that nothing is done. */
