@@ -63,7 +63,9 @@ export class Mesh implements NetworkStateDriver {
 
   async #publish(): Promise<readonly NetworkProblem[]> {
     const { ports, owner, clock } = this.#options;
-    const wanted = [...this.#state.services.values()].flatMap((service) =>
+    // This runs on every node for each change of a task, and most services publish nothing.
+    const publishing = [...this.#state.services.values()].filter((service) => service.ports.length > 0);
+    const wanted = publishing.flatMap((service) =>
       service.ports.filter(({ protocol }) => protocol === 'tcp').map(({ published }) => ({ service, published })),
     );
     for (const port of this.#listening) {
