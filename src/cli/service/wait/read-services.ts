@@ -27,9 +27,13 @@ export async function readServices(
   for (const one of open) if (!found.has(one)) readings.set(one, 'removed');
   const tasks = await listTasks(client, found).catch(ignoreRemoved);
   if (tasks === undefined) return readings;
-  // A task that has failed since the status was read would be in neither count.
-  const limited = [...found].filter(([, { ServiceStatus, Spec }]) => ServiceStatus && hasRestartLimit(Spec));
-  const again = new Set(limited.map(([one]) => one));
+  // A task that has failed since the status was read would be in neither count. The services that
+  // are held have to know of that failure too.
+  const hasLimit = ({ ServiceStatus, Spec }: ApiService): boolean =>
+    ServiceStatus !== undefined && hasRestartLimit(Spec);
+  const mayFail = [...found.values()].some(hasLimit);
+  const stale = [...found].filter(([, one]) => hasLimit(one) || (mayFail && one.ServiceStatus?.Held !== undefined));
+  const again = new Set(stale.map(([one]) => one));
   const [nodes, latest] = await Promise.all([listNodesOf(client, tasks), findServices(client, [...again])]);
   const nodeById = new Map(nodes.map((node) => [node.ID, node]));
   const tasksByService = groupBy(tasks, ({ ServiceID }) => ServiceID);
