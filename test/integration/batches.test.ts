@@ -191,6 +191,23 @@ describe('a refusal comes before the first write', () => {
     expect(stack.view.version).toBe(version);
   });
 
+  test("of a plan whose first step has no room for the stack's history, unless it removes services", async () => {
+    const { call, describeService, get, stepOf, act, inflate } = await openStack(300, 80);
+    // Each service now has a revision that no deploy has, and the first fills most of the entry.
+    await act('restart');
+    await inflate(0, 510_000);
+    const spec = describeService(0, 'app:2', 510_000);
+    const check = (removedServices: string[]) =>
+      call('plan.check', { stack: 'shop', removedServices, services: [{ id: get(0).id, spec }] });
+    const write = () => call('service.update', { id: 's0', version: get(0).meta.version, spec, step: stepOf(2, 0) });
+    await expect(write()).rejects.toThrow('too large');
+    await expect(check([])).rejects.toThrow(/stack shop has too many services: .* may have 1536 KiB. Move some/);
+    const removed = upTo(250).map((at) => `s${at + 1}`);
+    await check(removed);
+    for (const id of removed) await call('service.remove', { id });
+    await write();
+  });
+
   test('of a plan whose second service is too large, or was so before', async () => {
     const { call, describeService, get, inflate } = await openStack(2);
     const check = (bytes: number) =>
