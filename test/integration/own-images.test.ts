@@ -306,6 +306,17 @@ describe('what runs is what was meant', () => {
     expect(await imageOf('notes_worker')).toBe(bad);
   });
 
+  test('a build under a tag of its own goes to production without a warning, until that tag moves', async () => {
+    for (const tag of ['c1', 'c2']) {
+      compose({ web: { ...web, image: `acme/app:${tag}` } });
+      const tested = await build('trial', tag);
+      expect(await ok('stack deploy -d real')).not.toContain('WARNING');
+      expect(await imageOf('real_web')).toBe(tested);
+    }
+    await build('trial', 'other');
+    expect(await ok('stack deploy -d real')).toMatch(/^WARNING: real_web takes .* the stack trial\. The tag moves/m);
+  });
+
   test("another stack's build is taken with a warning, and after a rollback only under a new name", async () => {
     compose({ web: { ...web, image: 'both' } });
     const [first, second] = [await build('live', 'first'), await build('staging', 'second')];
