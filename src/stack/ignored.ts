@@ -10,7 +10,7 @@ export interface IgnoredKey {
 }
 
 /** Our own keys, and where each belongs. */
-export const ownKeys: Readonly<Record<string, string>> = {
+const ownKeys: Readonly<Record<string, string>> = {
   ...Object.fromEntries(Object.keys(extensions).map((key) => [key, 'directly under the service'])),
   'x-backup': 'with false or live on a volume under the top-level volumes',
   'x-one-node': 'on a volume under the top-level volumes',
@@ -51,12 +51,23 @@ export function isOnlyNamed(key: IgnoredKey): boolean {
 
 export function ignoredFindings({ path, name }: IgnoredKey): readonly Finding[] {
   const key = path.at(-1) ?? '';
-  const meant = key.startsWith('x-') ? suggestion(key, Object.keys(ownKeys)) : undefined;
+  const meant = findMeantKey(key);
   if (meant === undefined)
     return [consequences.get(name) ?? []]
       .flat()
-      .map((text) => ({ kind: name, path, text: `${name} has no effect, and ${text}` }));
-  return [{ kind: `misplaced ${meant}`, path, text: `${key} ${describeMisplaced(meant)}` }];
+      .map((text) => ({ kind: 'no-effect', topic: name, path, text: `${name} has no effect, and ${text}` }));
+  return [{ kind: 'misplaced', topic: meant, path, text: `${key} ${describeMisplaced(meant)}` }];
+}
+
+/**
+ * Finds our key of which `key` is a slip: one wrong letter after the first, or two swapped ones.
+ * Any name may follow `x-`, and `x-notes` is only two letters away from `x-routes`.
+ */
+export function findMeantKey(key: string): string | undefined {
+  const sortLetters = (word: string): string => [...word].sort().join('');
+  const alike = Object.keys(ownKeys).filter((own) => own.slice(0, 3) === key.slice(0, 3).toLowerCase());
+  const anagrams = alike.filter((own) => sortLetters(own) === sortLetters(key));
+  return suggestion(key, alike, 1) ?? suggestion(key, anagrams);
 }
 
 /** Describes a key that stands for our key `meant`, but is misspelt or in the wrong place. */

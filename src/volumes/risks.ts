@@ -1,42 +1,28 @@
-/** The ways in which a service's spec puts the files in its volumes at risk. Pure. */
+/** The volumes of which each node has its own folder, although the spec does not say so. Pure. */
 
 import { listed } from '../lib/listed.ts';
 import type { Service } from '../model/objects.ts';
 import { scaleToMax } from '../model/schedules/autoscale.ts';
 import { ownLabels } from '../model/services/labels.ts';
 import type { ClusterView } from '../model/view.ts';
-import { dataFolderOf } from '../model/volumes/data-folders.ts';
-import { listKeptNames } from '../model/volumes/kept.ts';
 import { oneNodeLabel } from '../model/volumes/volume.ts';
 import { followedBy } from '../tasks/neighbours.ts';
 import { isGlobal } from '../tasks/slot.ts';
-import {
-  isOneNode,
-  listLastingVolumes,
-  listMounts,
-  listOwnedVolumes,
-  listTaskVolumes,
-} from '../tasks/volumes/volumes.ts';
+import { isOneNode, listLastingVolumes, listMounts, listOwnedVolumes } from '../tasks/volumes/volumes.ts';
 import { resolveBackupMode } from './backups.ts';
 import { findRecordedCopy } from './claims.ts';
 import type { VolumeConsumer } from './consumers.ts';
 import { imagineConsumer, isPinnedApart, isWritingOwner, listSharers } from './consumers.ts';
-import { warnOfSecondServer } from './database-risks.ts';
 import { acceptsSplit } from './split.ts';
 
-/** Lists the warnings of a deploy that hold for as long as the service keeps its spec. */
-export function listVolumeRisks(view: ClusterView, service: Service): readonly string[] {
+/** Lists the warnings of `warnOfSplit` that matter for as long as the service keeps its spec. */
+export function listSplits(view: ClusterView, service: Service): readonly string[] {
   const { TaskTemplate } = service.spec;
   if (!TaskTemplate.ContainerSpec.Mounts?.some(({ Source }) => Source)) return [];
   const consumer = imagineConsumer(view, service);
-  return [
-    // A database stops first whatever its spec says.
-    ...(dataFolderOf(service.spec) === undefined ? warnOfOrder(consumer) : []),
-    ...listLastingVolumes(view, consumer.task)
-      .filter((volume) => needsOneFolder(view, consumer, volume))
-      .flatMap((volume) => warnOfSplit(view, consumer, volume)),
-    ...warnOfSecondServer(view, service),
-  ];
+  return listLastingVolumes(view, consumer.task)
+    .filter((volume) => needsOneFolder(view, consumer, volume))
+    .flatMap((volume) => warnOfSplit(view, consumer, volume));
 }
 
 /**
@@ -49,26 +35,6 @@ function needsOneFolder(view: ClusterView, consumer: VolumeConsumer, volume: str
   const labels = mounts.map(({ VolumeOptions }) => VolumeOptions?.Labels);
   if (resolveBackupMode(view, volume, labels) === 'false') return false;
   return ![consumer, ...listSharers(view, consumer, volume)].some(isGlobal);
-}
-
-/** Warns of `start-first` for a service that writes to a volume. */
-export function warnOfOrder({ spec, task }: VolumeConsumer): readonly string[] {
-  if (![spec.UpdateConfig?.Order, spec.RollbackConfig?.Order].includes('start-first')) return [];
-  const folder = dataFolderOf(spec);
-  if (folder !== undefined) {
-    return [
-      `service ${spec.Name} stops first in spite of start-first: ${folder.target} is the data folder of ${folder.database.title}, and two servers on it would destroy the data`,
-    ];
-  }
-  if (listKeptNames(task.spec).length > 0)
-    return [
-      `service ${spec.Name} stops first in spite of start-first, because it keeps an anonymous volume: if those files may go, write x-sticky: false`,
-    ];
-  const written = listTaskVolumes(task, undefined).find(({ mount }) => mount.ReadOnly !== true);
-  if (written === undefined) return [];
-  return [
-    `with start-first, the old and the new task of ${spec.Name} write to volume "${written.name}" at once: use stop-first unless the application bears that`,
-  ];
 }
 
 /** Warns that each node has its own folder of the volume, unless that is meant. */

@@ -73,7 +73,7 @@ test('it waits for a stalled daemon, says so, and goes on in the same container'
   const wait = `waiting for node ${home.name}, which has its volume "data" (it is down); to keep all data, start node ${home.name}; to start it empty instead: tscluster task move --without-data db.1`;
   await eventually(() => ok('service ps --no-trunc db')).toContain(wait);
   await manager.ok(beCalm);
-  const warning = `WARNING: db.1 is ${wait}; see "${home.name}# systemctl start tscluster"\n`;
+  const warning = `CRITICAL: db.1 is ${wait}; see "${home.name}# systemctl start tscluster"\n`;
   for (const line of ['service ls', 'service ps db']) expect(await warnings(line)).toBe(warning);
   expect(await ok('service explain db')).toContain(wait);
   expect(await (await fetch(`http://${manager.address}:9323/metrics`)).text()).toContain(

@@ -4,7 +4,7 @@ import { Screen } from '../support/screen.ts';
 import { Scene } from './scene.ts';
 
 const data = '/var/lib/postgresql/data';
-const codes = ['volume-anonymous', 'data-at-risk'];
+const codes = ['volume-anonymous', 'split', 'data-at-risk'];
 
 /** Makes a cluster in which the images of WordPress and Redis have a `VOLUME`. */
 async function makeScene() {
@@ -34,6 +34,7 @@ test("a drain, the backups and the list of problems name a volume that is not ke
   await scene.world.pass(2_000);
   const [[node], first] = [scene.nodesOf('app_wp'), getVolume('app_wp')];
   expect(listLosses()).toEqual([expect.stringMatching(/^advice volume-anonymous: app_wp .* \/var\/www\/html /)]);
+  expect(await scene.sh('service ls')).toMatch(/^ADVICE: app_wp loses its files/m);
   expect((await deploy({ wp: { ...wp, user: '1' } }, '--dry-run')).stderr).toMatch(
     new RegExp(`^WARNING: .*volume export ${first} `, 'm'),
   );
@@ -62,19 +63,24 @@ test("a drain, the backups and the list of problems name a volume that is not ke
 
 const files = { image: 'web', volumes: ['data:/files'] };
 
-test.each<[string, object, RegExp | undefined]>([
+const startFirst = { deploy: { update_config: { order: 'start-first' } } };
+
+test.each<[string, object, RegExp]>([
+  ['two writers', { ...files, ...startFirst }, /^WARNING: .*write to volume "app_data" at once/m],
+  ['a database with start-first', { ...db, ...startFirst }, /^WARNING: .*stops first in spite of/m],
   [
-    'two writers',
-    { a: { ...files, deploy: { update_config: { order: 'start-first' } } } },
-    /write to volume "app_data" at once/,
+    'a global volume',
+    { ...files, deploy: { mode: 'global', placement: { constraints: ['node.hostname==a4'] } } },
+    /^WARNING: .*separate folder on each node/m,
   ],
-  ['a database with start-first', { db: { ...db, deploy: { update_config: { order: 'start-first' } } } }, undefined],
-  ['a global service', { a: { ...files, deploy: { mode: 'global' } } }, undefined],
-])("a deploy's warning of %s stays as advice if it foretells a loss", async (_, services, warning) => {
-  const { deploy, listLosses } = await makeScene();
-  const { stderr } = await deploy(services, '-d');
-  expect(stderr).toMatch(warning ?? /./);
-  expect(listLosses()).toEqual(warning ? [expect.stringMatching(new RegExp(`^advice .*${warning.source}`))] : []);
+  ['journald', { image: 'web', logging: { driver: 'journald' } }, /^WARNING: app_a: journald gets no fields/m],
+])('only the deploy that brings %s warns of it', async (_, a, warning) => {
+  const { scene, deploy, listLosses } = await makeScene();
+  expect((await deploy({ a }, '-d')).stderr).toMatch(warning);
+  expect((await deploy({ a: { ...a, user: '1' } }, '-d')).stderr).toBe('');
+  expect(listLosses()).toEqual([]);
+  for (const view of ['service ls', 'stack ls', 'service ps app_a'])
+    expect(await scene.sh(view)).not.toMatch(/WARNING|ADVICE/);
 });
 
 test('a deploy notes that a database keeps its old password, unless the volume is new too', async () => {

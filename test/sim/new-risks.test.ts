@@ -206,7 +206,7 @@ describe('a second replica on a local volume', () => {
     const scene = await Scene.make();
     await deployed(scene, { web: together });
     await store(scene, 'app_web', withTwo);
-    expect(scene.found('data-at-risk').text).toContain('is a separate folder on each node');
+    expect(scene.found('split').text).toContain('is a separate folder on each node');
     await deployed(scene, { web: { ...together, scale: 3 } }, {}, '');
     await scene.sh('stack stop app', 'stack start app');
     await deployed(scene, { web: { ...together, scale: 3 } }, { up: { 'x-one-node': true } }, '');

@@ -9,8 +9,8 @@ import { expect, test, vi } from 'vitest';
 import { parse } from 'yaml';
 import { Client } from '../../src/client/client.ts';
 import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
+import { noticeRules } from '../../src/model/notice-kinds.ts';
 import { createAuthority } from '../../src/pki/root.ts';
-import { warningKinds } from '../../src/stack/deploy/notices.ts';
 import { refusals } from '../../src/stack/refusals.ts';
 import { BackupRun } from './backup-run.ts';
 import { databaseFolder } from './files.ts';
@@ -277,7 +277,7 @@ const rows: Readonly<Record<string, Row>> = {
     says: /could not be found/,
     remedy: runCommand,
   },
-  'anonymous-volume': {
+  'volume-anonymous': {
     provoke: (p) => p.set('a', { volumes: ['/d'], deploy: { replicas: 2 } }),
     says: /keeps no anonymous volume/,
     remedy: writeKey('a', /or write (x-sticky: false)/),
@@ -383,8 +383,9 @@ const rows: Readonly<Record<string, Row>> = {
   },
 };
 
-test('every refusal and every warning has a row', () => {
-  expect(Object.keys(rows)).toEqual(expect.arrayContaining([...Object.keys(refusals), ...Object.keys(warningKinds)]));
+test('every refusal and every foreseen failure has a row', () => {
+  const failures = Object.keys(noticeRules).filter((kind) => noticeRules[kind].level === 'failure');
+  expect(Object.keys(rows)).toEqual(expect.arrayContaining([...Object.keys(refusals), ...failures]));
 });
 
 test.each(Object.entries(rows))('the remedy for %s works', async (kind, { provoke, says, remedy = writeMount }) => {
@@ -392,8 +393,8 @@ test.each(Object.entries(rows))('the remedy for %s works', async (kind, { provok
   await provoke(project);
   const { stderr } = await project.attempt('--dry-run');
   const message = stderr.split(/^(?=\S)/m).find((one) => says.test(one)) ?? expect.fail(stderr);
-  const marks = { data: /^WARNING/, stop: /^WILL FAIL/ };
-  expect(message).toMatch(kind in refusals ? /^Error/ : (marks[warningKinds[kind]] ?? /^(in |compose.yaml)/));
+  const marks = { note: /^(in |compose.yaml)/, warning: /^WARNING/, failure: /^WILL FAIL/ };
+  expect(message).toMatch(kind in refusals ? /^Error/ : marks[noticeRules[kind]?.level ?? 'note']);
   await remedy(project, message);
   const notices = await project.deployed();
   expect(notices).not.toMatch(says);

@@ -9,7 +9,7 @@ import { CliError } from '../failure.ts';
 import { formatHelp } from '../options.ts';
 import { type Column, printList } from '../output/table.ts';
 import { ago } from '../output/time.ts';
-import { printWarnings, problemLine, warnOfProblems } from '../output/warnings.ts';
+import { printProblemLines, printWarnings, warnOfProblems } from '../output/warnings.ts';
 
 interface Options {
   readonly format?: string;
@@ -38,7 +38,7 @@ export function define(command: Command, ctx: Context): void {
       });
       const problems = all?.filter(({ check }) => check === 'backups') ?? [];
       if (format === undefined) warnOfProblems(ctx, problems);
-      else printWarnings(ctx, { Warnings: problems.map(problemLine) });
+      else printProblemLines(ctx, problems);
       const { Runs, Others } = await client.backups.listWithOthers();
       printWarnings(ctx, { Warnings: [Others?.Summary ?? [], Others?.Advice ?? []].flat() });
       const runs = Runs.toReversed();

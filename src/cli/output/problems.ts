@@ -58,12 +58,8 @@ function renderStep(step: RemedyStep): string {
  * Fetches the problems of which an answer has only the texts. Some may be missing from the result:
  * a worker has no list of problems, and a problem may have ended since.
  */
-export async function fetchProblems(
-  ctx: Context,
-  output: Output,
-  texts: readonly string[],
-): Promise<ReadonlyMap<string, Problem>> {
-  if (texts.length === 0 || getWidth(output) === undefined) return new Map();
+export async function fetchProblems(ctx: Context, texts: readonly string[]): Promise<ReadonlyMap<string, Problem>> {
+  if (texts.length === 0) return new Map();
   const problems = await (await ctx.client()).problems().catch(() => []);
   return new Map(problems.filter(({ text }) => texts.includes(text)).map((problem) => [problem.text, problem]));
 }

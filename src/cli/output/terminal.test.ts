@@ -55,7 +55,7 @@ test("a pipe, --format and a wide terminal get Docker's table, and a pipe one li
   const [daemon, narrow, wide] = [await startDaemon(), makeScreen(42), makeScreen(120)];
   const { stdout, stderr } = await daemon.run(['service', 'ls']);
   expect(stdout).toMatch(/^ID {13}NAME {6}MODE {9}REPLICAS {3}IMAGE {9}PORTS\n/);
-  expect(stderr).toBe(`WARNING: ${problem.text}; see "n2# systemctl start tscluster"\n`);
+  expect(stderr).toBe(`CRITICAL: ${problem.text}; see "n2# systemctl start tscluster"\n`);
   await daemon.run(['service', 'ls', '--format', 'table'], { stdout: narrow });
   await daemon.run(['service', 'ls'], { stdout: wide });
   expect([narrow.shown, wide.shown]).toEqual([stdout, stdout]);

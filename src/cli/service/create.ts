@@ -5,7 +5,7 @@ import type { ServiceSpec } from '../../model/spec.ts';
 import { parsePublish } from '../../stack/ports.ts';
 import type { Context } from '../context.ts';
 import { collect, collectAs, collectLabel } from '../options.ts';
-import { printServiceWarning } from '../output/warnings.ts';
+import { printWarnings } from '../output/warnings.ts';
 import { announceRoutes } from '../route/announce.ts';
 import { showForecast } from './forecast.ts';
 import { type CreateFlags, createSpec } from './spec/create-spec.ts';
@@ -78,7 +78,7 @@ async function createService(
   await warnOfNameServers(ctx, spec, flags.dns);
   if (flags.dryRun === true) return showForecast(ctx, await client.services.dryRun(spec));
   const { ID, Warnings } = await client.services.create(spec, auth);
-  for (const warning of Warnings ?? []) printServiceWarning(ctx, warning);
+  printWarnings(ctx, { Warnings });
   ctx.stdout.write(`${ID}\n`);
   if (flags.detach !== true)
     await announceRoutes(ctx, [{ ...spec, Name: ID }], flags, () =>

@@ -21,7 +21,8 @@ export function define(command: Command, ctx: Context): void {
     .action(async (name: string, options: ExplainOptions) => {
       const explanation = await (await ctx.client()).services.explain(name);
       // On a terminal, the findings that are problems come last, with their commands.
-      const problems = await fetchProblems(ctx, ctx.stdout, options.format === undefined ? explanation.Findings : []);
+      const isForPeople = options.format === undefined && getWidth(ctx.stdout) !== undefined;
+      const problems = await fetchProblems(ctx, isForPeople ? explanation.Findings : []);
       const rest = omitProblems(explanation, problems);
       ctx.stdout.write(
         formatted(explanation, options, () => serviceText(rest, ctx.clock.now(), getLayoutWidth(ctx, options))),

@@ -7,14 +7,14 @@ import { networkNames } from '../../stack/deploy/operations.ts';
 import type { Context, Output } from '../context.ts';
 import { forecastText } from '../output/explain.ts';
 import { getWidth } from '../output/screen.ts';
-import { printServiceWarning } from '../output/warnings.ts';
+import { printWarnings } from '../output/warnings.ts';
 
 /** Prints a forecast. The exit code is 1 when a task would find no node. */
 export function showForecast(
   ctx: Context,
   { Warnings, Forecast: forecast }: { readonly Warnings?: readonly string[] | null; readonly Forecast: Forecast },
 ): void {
-  for (const warning of Warnings ?? []) printServiceWarning(ctx, warning);
+  printWarnings(ctx, { Warnings });
   ctx.stdout.write(forecastText(forecast, getWidth(ctx.stdout)));
   if (forecast.Created.some(({ MayDiffer }) => MayDiffer))
     ctx.stderr.write('Several nodes fit, so the tasks may get others than these.\n');

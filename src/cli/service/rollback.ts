@@ -6,7 +6,7 @@ import type { ValueOptions } from '../../model/services/change-text.ts';
 import { retryOnConflict } from '../conflict.ts';
 import type { Context } from '../context.ts';
 import { addShowValuesOption, uint } from '../options.ts';
-import { printServiceWarning } from '../output/warnings.ts';
+import { printWarnings } from '../output/warnings.ts';
 import { warnAfterRollback } from '../route/announce.ts';
 import { printServiceMigrations } from '../stack/rollback/not-undone.ts';
 import { printChanges } from './forecast.ts';
@@ -36,7 +36,7 @@ export async function rollback(ctx: Context, name: string, options: RollbackOpti
   // The rollback is stored. An error here would invite a second rollback, which would undo the
   // first.
   if (options.quiet !== true) await sayWhereTo(ctx, before, options).catch(() => {});
-  for (const warning of warnings) printServiceWarning(ctx, warning);
+  printWarnings(ctx, { Warnings: warnings });
   await printServiceMigrations(ctx, before);
   ctx.stdout.write(`${name}\n`);
   if (options.detach === true) return;

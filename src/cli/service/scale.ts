@@ -8,7 +8,7 @@ import { retryOnConflict } from '../conflict.ts';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
-import { printServiceWarning } from '../output/warnings.ts';
+import { printWarnings } from '../output/warnings.ts';
 import { isStalled, type Target as WaitTarget } from './wait/outcome.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from './wait/progress.ts';
 import { withStatus } from './wait/read-services.ts';
@@ -50,7 +50,7 @@ async function scale(ctx: Context, targets: readonly Target[], options: Options)
     try {
       const { warnings, before } = await scaleOne(client, target);
       const status = before.UpdateStatus;
-      for (const warning of warnings) printServiceWarning(ctx, warning);
+      printWarnings(ctx, { Warnings: warnings });
       ctx.stdout.write(`${target.name} scaled to ${target.count}\n`);
       const paused = status?.State === 'paused' || status?.State === 'rollback_paused';
       if (paused) ctx.stderr.write(`${target.name}: its update stays paused: ${status.Message ?? ''}\n`);

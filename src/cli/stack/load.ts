@@ -55,7 +55,10 @@ export function fileNotices(ctx: Context, request: ReadRequest, { files, notices
     .map((name) => name.replace('.', '.override.'))
     .find((name) => existsSync(join(ctx.cwd, name)));
   const isIgnored = request.areDefault && files === request.files && override !== undefined;
-  const own = { kind: 'override', text: `Ignoring ${override}: to use it, name both files with --compose-file` };
+  const own: Notice = {
+    kind: 'override',
+    text: `Ignoring ${override}: to use it, name both files with --compose-file`,
+  };
   return [...(isIgnored ? [own] : []), ...notices.map((one) => ({ ...one, text: printable(one.text) }))];
 }
 

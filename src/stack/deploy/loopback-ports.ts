@@ -6,7 +6,7 @@
 
 import { printable } from '../../lib/text.ts';
 import type { ApiService } from '../../model/messages/api-types.ts';
-import { listBypassedRoutes } from '../../model/routes/bypass.ts';
+import { describeBypassingPort, listBypassedRoutes } from '../../model/routes/bypass.ts';
 import { listProtections, routeAddress } from '../../model/routes/route.ts';
 import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
 import { hostIpOf, portKey, publishMode } from '../../model/values/ports.ts';
@@ -45,7 +45,7 @@ export function settlePorts(
       // A renamed service takes over the published ports of its old self.
       const before = findPresentPorts(written, written.PublishedPort ? [...own, ...dropped] : own);
       const { port, notice } = settlePort(written, file.services[key] ?? {}, spec, before);
-      if (notice) notices.push({ ...notice, text: printable(`${spec.Name}: ${notice.text}`), services: [key] });
+      if (notice) notices.push({ ...notice, text: printable(notice.text), services: [key] });
       return port;
     });
     return Ports ? { ...service, spec: { ...spec, EndpointSpec: { ...spec.EndpointSpec, Ports } } } : service;
@@ -73,10 +73,16 @@ function settlePort(
   const isDatabase = isDatabasePort(spec, port.TargetPort);
   const isNewDatabase = isDatabase && !open.some((old) => old.port.TargetPort === port.TargetPort);
   const reason = isNewDatabase ? "it is a database's" : describeNewBypass(port, spec, open);
-  if (reason === undefined) return isDatabase ? { port, notice: warnOfOpenDatabase(port) } : { port };
-  const wasClosed = before.some((old) => old.port.HostIP === loopback);
-  const text = `port ${port.PublishedPort || port.TargetPort} is published only on ${loopback} of the nodes, because ${reason}. Other services do not need it. To open it to all who can reach a node, ${adviseAddress(port, allAddresses)}`;
-  return { port: { ...port, HostIP: loopback }, notice: { kind: wasClosed ? 'loopback-port' : 'closed-port', text } };
+  if (reason === undefined) {
+    if (isDatabase) return { port, notice: warnOfOpenDatabase(spec, port) };
+    // The file has not asked for this, so every deploy says it, and not only the leader once.
+    const bypass = describeBypassingPort(spec, port);
+    return bypass === undefined ? { port } : { port, notice: { kind: 'open-port', text: bypass } };
+  }
+  const closed = { ...port, HostIP: loopback };
+  if (before.some((old) => old.port.HostIP === loopback)) return { port: closed };
+  const text = `${spec.Name}: port ${port.PublishedPort || port.TargetPort} is published only on ${loopback} of the nodes, because ${reason}. Other services do not need it. To open it to all who can reach a node, ${adviseAddress(port, allAddresses)}`;
+  return { port: closed, notice: { kind: 'closed-port', text } };
 }
 
 /** Whether the file names 0.0.0.0 for this port. The spec then has no address at all. */
@@ -96,8 +102,8 @@ function describeNewBypass(port: PortConfig, spec: ServiceSpec, open: readonly P
   return route && `it bypasses the "${listProtections(route).join('" and "')}" of route ${routeAddress(route)}`;
 }
 
-function warnOfOpenDatabase(port: PortConfig): Pick<Notice, 'kind' | 'text'> {
-  const text = `this database's port ${port.TargetPort} is published to all who can reach a node, past the host's firewall. Other services do not need that: remove the port, or ${adviseAddress(port, loopback)}`;
+function warnOfOpenDatabase({ Name }: ServiceSpec, port: PortConfig): Pick<Notice, 'kind' | 'text'> {
+  const text = `${Name}: this database's port ${port.TargetPort} is published to all who can reach a node, past the host's firewall. Other services do not need that: remove the port, or ${adviseAddress(port, loopback)}`;
   return { kind: 'open-database', text };
 }
 

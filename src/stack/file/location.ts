@@ -1,4 +1,5 @@
 import { ClusterError } from '../../lib/errors.ts';
+import type { NoticeKind } from '../../model/notice-kinds.ts';
 
 /** Keys from the top of a stack file down to a value. */
 export type Path = readonly string[];
@@ -74,8 +75,9 @@ export function attempt<T>(refuse: Refuse, act: () => T): T | undefined {
 
 /** Something to say about a value of the file. */
 export interface Finding {
+  readonly kind: NoticeKind;
   /** See `Notice`. */
-  readonly kind: string;
+  readonly topic?: string;
   readonly path: Path;
   readonly text: string;
 }

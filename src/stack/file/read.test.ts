@@ -90,8 +90,10 @@ volumes: { data: }`);
     expect(warnings).toEqual(['Ignoring unsupported options: volumes.bind.selinux']);
   });
 
-  test('an x- key that is two letters from one of tscluster causes a warning, and others do not', async () => {
-    const { warnings } = await plan('services: { a: { image: busybox, x-mine: 1, x-exlcusive: true } }');
+  test('an x- key that is a slip for one of tscluster gets a note, and others do not', async () => {
+    const { warnings } = await plan(
+      'services: { a: { image: busybox, x-notes: 1, x-rules: 1, x-count: 1, x-exlcusive: true } }',
+    );
     expect(warnings).toEqual([
       'stack.yml:1: services.a: x-exlcusive has no effect here: write "x-exclusive:" directly under the service',
     ]);

@@ -3,6 +3,7 @@
  * registry's image for good. The build takes the place of that image until the registry gets
  * another image under the name.
  */
+
 import { withDefaultTag } from '../../../client/images/image.ts';
 import type { Lookup } from '../../../client/images/lookup.ts';
 import type { ApiService } from '../../../client/index.ts';
@@ -11,6 +12,7 @@ import { printable, shellArgument } from '../../../lib/text.ts';
 import { isDigest } from '../../../model/images/blob-store.ts';
 import type { RegistryTag } from '../../../model/images/image.ts';
 import type { ClusterImageRow } from '../../../model/messages/cluster-images.ts';
+import type { NoticeKind } from '../../../model/notice-kinds.ts';
 import { digestIn, hasRegistryHost, imageIn, keepingPin, tagOf } from '../../../model/releases/image-pin.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { ServicePlan } from '../../../stack/convert.ts';
@@ -45,7 +47,7 @@ export async function chooseBuildOrRegistry(service: ServicePlan, lookups: Looku
   const pushed = kept === undefined ? [] : await lookups.listPushed();
   const build = kept && pushed.find(({ digest }) => digest === digestIn(imageIn(kept)));
   if (kept === undefined || build === undefined) return { ...service, spec: lookups.resolve() };
-  const choose = (spec: ServiceSpec, kind: string, text: string): Choice => ({
+  const choose = (spec: ServiceSpec, kind: NoticeKind, text: string): Choice => ({
     ...service,
     spec,
     notice: { kind, text: printable(`${spec.Name} ${text}`), services: [service.key] },

@@ -100,10 +100,10 @@ describe('a new port', () => {
     );
   });
 
-  test('stays closed when its service changes, with a note', async () => {
+  test('stays closed when its service changes, without another warning', async () => {
     const { apply, listPorts } = await makeCluster();
     await apply(makeSite(',auth=staff'));
-    expect(await apply(makeSite(',auth=staff,compress=true'))).toMatch(/^app_a: port 8602 is published only on 127/m);
+    expect(await apply(makeSite(',auth=staff,compress=true'))).toBe('');
     expect(listPorts()).toEqual(['127.0.0.1:8602:80']);
   });
 });
@@ -148,7 +148,8 @@ describe('an open port', () => {
 
   test.each([80, 3000])('that has bypassed auth before stays open, with the target %i', async (target) => {
     const { apply, listPorts } = await makeCluster();
-    await apply(makeSite(',auth=staff', ['0.0.0.0:8602:80']));
+    expect(await apply(makeSite(',auth=staff', ['0.0.0.0:8602:80']))).toContain('leads past the "auth"');
+    expect(await apply(makeSite(',auth=staff,sticky=true', ['0.0.0.0:8602:80']))).toBe('');
     expect(await apply(makeSite(',auth=staff,compress=true', [`8602:${target}`], target))).toContain(
       'leads past the "auth"',
     );

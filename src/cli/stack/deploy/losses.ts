@@ -63,7 +63,7 @@ export async function checkLosses(
   if (errors.length > 0 && options.isDiff !== true) throw joinObstacles(errors);
   const notices = [
     ...found.filter((one): one is Notice => !(one instanceof Error)),
-    ...errors.map((error) => ({ kind: 'would-stop', text: `a deploy would stop: ${messageOf(error)}` })),
+    ...errors.map((error): Notice => ({ kind: 'would-stop', text: `a deploy would stop: ${messageOf(error)}` })),
   ];
   return { notices, variables: planVariables(loaded, recorded) };
 }

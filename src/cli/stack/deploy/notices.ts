@@ -5,6 +5,7 @@ import { printable } from '../../../lib/text.ts';
 import { socketWarnings } from '../../../model/api-socket.ts';
 import { replicasOf } from '../../../model/defaults.ts';
 import type { Forecast, NodeFit } from '../../../model/messages/explain.ts';
+import { isNoticeKind } from '../../../model/notice-kinds.ts';
 import { mustRunAlone, stopsAll } from '../../../model/releases/interruption.ts';
 import { readUpdateConfig } from '../../../model/releases/update-order.ts';
 import { listRoutedPorts } from '../../../model/routes/routing.ts';
@@ -17,10 +18,14 @@ export function changesOf({ services }: StackPlan, { operations }: Deploy, adopt
   const written = operations
     .filter((one) => one.kind === 'service')
     .filter(({ action }) => action === 'new' || action === 'changed');
-  const names = new Set(written.map(({ name }) => name));
+  const listKeys = (some: typeof written): ReadonlySet<string> => {
+    const names = new Set(some.map(({ name }) => name));
+    return new Set(services.filter(({ spec }) => names.has(spec.Name)).map(({ key }) => key));
+  };
   const existing = written.flatMap((one) => one.existing ?? []);
   return {
-    services: new Set(services.filter(({ spec }) => names.has(spec.Name)).map(({ key }) => key)),
+    services: listKeys(written),
+    created: listKeys(written.filter(({ action }) => action === 'new')),
     isTakeover: existing.some(({ TsCluster }) => TsCluster?.Deployed === undefined),
     adoptsVolume,
   };
@@ -34,11 +39,12 @@ export function leaderNotices({ services }: StackPlan, { checked, operations }: 
     // leader sends.
     const told = [false, true].flatMap((isGlobal) => socketWarnings(spec.TaskTemplate.ContainerSpec.Mounts, isGlobal));
     const warnings = results.flatMap(({ warnings, kinds }) =>
-      warnings.flatMap((text, at) => {
-        if (told.includes(text) || kinds[at] === 'tied') return [];
-        // Without a kind, only equal warnings share a line.
-        const kind = kinds[at] || text;
-        return { kind, text: printable(kind === text ? `${spec.Name}: ${text}` : text) };
+      warnings.flatMap((text, at): Notice | [] => {
+        const kind = kinds[at] ?? '';
+        if (told.includes(text) || kind === 'tied') return [];
+        if (isNoticeKind(kind)) return { kind, text: printable(text) };
+        const named = text.includes(spec.Name) ? text : `${spec.Name}: ${text}`;
+        return { kind: 'leader', topic: text, text: printable(named) };
       }),
     );
     const unplaced = results.slice(-1).flatMap(({ forecast }) => unplacedNotices(spec, forecast));

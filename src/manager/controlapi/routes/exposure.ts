@@ -1,7 +1,7 @@
 /** Warnings about what routes serve, to whom and where. None of them changes anything. Pure. */
 import { groupBy } from '../../../lib/group-by.ts';
 import type { Node, Service } from '../../../model/objects.ts';
-import { listBypassedRoutes } from '../../../model/routes/bypass.ts';
+import { describeBypassingPort } from '../../../model/routes/bypass.ts';
 import { listProtections, type Route, routeAddress } from '../../../model/routes/route.ts';
 import { clusterRoutes, isProxyNode, routesOf, type ServiceRoute } from '../../../model/routes/routing.ts';
 import { ownLabels, stackLabel } from '../../../model/services/labels.ts';
@@ -33,7 +33,14 @@ export function findExposures(before: ClusterView, after: ClusterView): readonly
       ...(known.has(routeAddress(one.route)) ? [] : warnOfSharedHost(one, ofHost)),
     ]),
   );
-  return [...ofRoutes, ...[...after.list('service')].flatMap(warnOfOpenPorts)];
+  const ofPorts = [...after.list('service')].flatMap((service) => {
+    const old = before.get('service', service.id);
+    if (old === service) return [];
+    // A spec asks for its open port, so only the change that brings it says so.
+    const told = old === undefined ? [] : warnOfOpenPorts(old).map(({ text }) => text);
+    return warnOfOpenPorts(service).filter(({ text }) => !told.includes(text));
+  });
+  return [...ofRoutes, ...ofPorts];
 }
 
 /**
@@ -96,14 +103,9 @@ function warnOfOpenPath({ service, route }: ServiceRoute, shorter: readonly Serv
 /** Warns once for each container port that a route protects and that the service also publishes. */
 function warnOfOpenPorts({ id, spec }: Service): readonly Exposure[] {
   const ports = new Map(listReachablePorts(spec).map((port) => [port.TargetPort, port]));
-  return [...ports].flatMap(([target, port]): readonly Exposure[] => {
-    const { PublishedPort: published, PublishMode } = port;
-    const [route] = listBypassedRoutes(spec, port);
-    if (route === undefined) return [];
-    const keys = `"${listProtections(route).join('" and "')}"`;
-    const removal = PublishMode === 'host' ? `target=${target},mode=host` : target;
-    const text = `${spec.Name} publishes its port ${target}${published ? ` as ${published}` : ''}, which leads past the ${keys} of route ${routeAddress(route)}. The route does not need it: remove it from "ports" (--publish-rm ${removal}), or publish it only on 127.0.0.1`;
-    return [{ kind: 'open-port', text, serviceIds: [id] }];
+  return [...ports.values()].flatMap((port): readonly Exposure[] => {
+    const text = describeBypassingPort(spec, port);
+    return text === undefined ? [] : [{ kind: 'open-port', text, serviceIds: [id] }];
   });
 }
 
