@@ -101,7 +101,7 @@ export function isHistory(task: Task): boolean {
  * Whether the task is removed and has ended. Such a task is stored only until its address
  * quarantine expires.
  */
-export function isRemnant(task: Task): boolean {
+export function isTombstone(task: Task): boolean {
   return !isKept(task) && isTerminal(task.status.state);
 }
 

@@ -9,7 +9,7 @@ import { writeTo } from '../../lib/write-to.ts';
 import type { ManagerBackend } from '../../model/messages/control.ts';
 import type { Task } from '../../model/objects.ts';
 import { isTerminal } from '../../model/task-state.ts';
-import { isRemnant } from '../../tasks/task.ts';
+import { isTombstone } from '../../tasks/task.ts';
 import { callerOf } from '../access/rights.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
 import { frame, joinLines, streamType } from '../logs/frame.ts';
@@ -119,7 +119,7 @@ function conditionOf(request: FastifyRequest, task: Task): (task: Task) => boole
   const condition = param(request, 'condition') || 'not-running';
   if (!['not-running', 'next-exit', 'removed'].includes(condition)) throw invalid(`invalid condition: "${condition}"`);
   const hasEnded = ({ status }: Task) => isTerminal(status.state);
-  return condition === 'removed' || (condition === 'next-exit' && hasEnded(task)) ? isRemnant : hasEnded;
+  return condition === 'removed' || (condition === 'next-exit' && hasEnded(task)) ? isTombstone : hasEnded;
 }
 
 /**

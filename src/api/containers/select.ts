@@ -10,7 +10,7 @@ import type { ClusterView } from '../../model/view.ts';
 import { containerId } from '../../tasks/container-id.ts';
 import { imageNameOf } from '../../tasks/images/needed.ts';
 import { containerLabels, taskName } from '../../tasks/name.ts';
-import { hasContainer, isRemnant } from '../../tasks/task.ts';
+import { hasContainer, isTombstone } from '../../tasks/task.ts';
 import type { Filters } from '../filters.ts';
 import { hasImageId } from '../images/select.ts';
 import { ingressNetwork } from '../networks/convert.ts';
@@ -30,7 +30,7 @@ type Matcher = (task: Task) => boolean;
 
 /** Lists the tasks that have a container, newest first. */
 export function allContainers(view: ClusterView): readonly Task[] {
-  return [...view.list('task')].filter((task) => hasContainer(task) && !isRemnant(task)).reverse();
+  return [...view.list('task')].filter((task) => hasContainer(task) && !isTombstone(task)).reverse();
 }
 
 interface Selection {
@@ -67,7 +67,7 @@ function between(view: ClusterView, filters: Filters): readonly Task[] {
   const places = (key: string) => filters.get(key).map((name) => tasks.indexOf(findContainer(view, name)));
   const [older, newer] = [places('since'), places('before')];
   const isBetween = (at: number) => older.every((place) => at < place) && newer.every((place) => at > place);
-  return tasks.filter((task, at) => isBetween(at) && hasContainer(task) && !isRemnant(task));
+  return tasks.filter((task, at) => isBetween(at) && hasContainer(task) && !isTombstone(task));
 }
 
 function stateMatcher(filters: Filters, all: boolean): Matcher {
