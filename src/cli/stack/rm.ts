@@ -59,14 +59,14 @@ async function removeStack(ctx: Context, stack: string, { detach, timeout, volum
   }
   const waits = volumes || detach === false;
   const graceMs = waits ? Math.max(0, ...services.map(({ Spec }) => stopGraceMs(Spec.TaskTemplate))) : 0;
-  const tellStops = createStopTeller(ctx, client, services);
+  const reportStops = createStopReporter(ctx, client, services);
   const wait = { see: `tscluster stack ps ${stack}`, limit: timeLimit(ctx, timeout ?? 600e9 + graceMs * 1e6) };
   const carryOut = async ({ kind, name, remove }: Removal): Promise<void> => {
     ctx.stdout.write(`Removing ${kind} ${name}\n`);
     try {
       // Networks and volumes stay until the last task of the removed services has stopped.
       const limit = timeout === undefined && !waits ? timeLimit(ctx, detachedTimeout) : wait.limit;
-      await retryWhile(ctx, 'in_use_by_task', { ...wait, limit, onRetry: tellStops }, remove);
+      await retryWhile(ctx, 'in_use_by_task', { ...wait, limit, onRetry: reportStops }, remove);
     } catch (error) {
       if (error instanceof WaitEnded) throw error;
       ctx.stderr.write(`Failed to remove ${kind} ${name}: ${describeError(error)}\n`);
@@ -78,7 +78,7 @@ async function removeStack(ctx: Context, stack: string, { detach, timeout, volum
   if (!waits) return;
   await waitUntil(ctx, { ...wait, pollMs }, async () => {
     if (!(await mayRun(client, services))) return true;
-    await tellStops();
+    await reportStops();
     return false;
   });
   // A task that first writes to an anonymous volume as it stops gives the stack one more.
@@ -87,7 +87,7 @@ async function removeStack(ctx: Context, stack: string, { detach, timeout, volum
 }
 
 /** Makes a function that names the tasks of these removed services which are slow to stop. */
-function createStopTeller(ctx: Context, client: Client, services: readonly ApiService[]): () => Promise<void> {
+function createStopReporter(ctx: Context, client: Client, services: readonly ApiService[]): () => Promise<void> {
   const stops = new SlowStops(ctx, services);
   return async () => {
     // This is only a hint, so a failure to get it must not end the wait.
