@@ -18,12 +18,12 @@ export interface LeftMount {
 }
 
 /**
- * Lists the mounts of data that the deploy replaces or removes. `stack.strays` are the services
+ * Lists the mounts of data that the deploy replaces or removes. `stack.orphans` are the services
  * that it prunes, one of which a new service may be under another name.
  */
 export function listLeftMounts(
   services: readonly ServicePlan[],
-  stack: Pick<ClusterFacts, 'services' | 'strays'>,
+  stack: Pick<ClusterFacts, 'services' | 'orphans'>,
 ): readonly LeftMount[] {
   const mounted = new Set(services.flatMap(({ spec }) => mountsOfSpec(spec).map(({ Source }) => Source)));
   return services.flatMap(({ key, spec }) => {
