@@ -35,7 +35,7 @@ export {
   decidePlacement,
   excludeMarkedNodes,
   placeByVolumes,
-  waitForHold,
+  waitForLock,
   warnOfDataLeftBehind,
 } from './volumes/affinity.ts';
 export { planBindMove } from './volumes/bind-move.ts';

@@ -11,14 +11,14 @@ import type { Outline } from '../model/problem.ts';
 import { type Advice, addAdvice } from '../model/problem-text.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { Move } from '../model/volumes/move.ts';
-import { listHeldNodeIds, type VolumeHold } from '../model/volumes/volume-hold.ts';
+import { listLockedNodeIds, type VolumeLock } from '../model/volumes/volume-lock.ts';
 import { getHostname, hostnameOf } from '../tasks/name.ts';
 import { adviseOnLeftNode, describeRemoval, offerRemoval, offerStart } from '../tasks/node-removal.ts';
 import { describeMove, listActiveMoves, locateFiles } from './moves.ts';
 
-/** A move or a hold, in the one form that callers need. */
+/** A move or a lock, in the one form that callers need. */
 export interface VolumeOperation {
-  /** The id of the move or hold. */
+  /** The id of the move or lock. */
   readonly id: string;
   readonly volumes: readonly string[];
   readonly nodeIds: readonly string[];
@@ -40,13 +40,13 @@ export interface VolumeOperation {
   readonly givesWay: boolean;
 }
 
-export function listHolds(view: Pick<ClusterView, 'cluster'>): readonly VolumeHold[] {
+export function listLocks(view: Pick<ClusterView, 'cluster'>): readonly VolumeLock[] {
   return view.cluster()?.volumeHolds ?? [];
 }
 
 export function listAllOperations(view: ClusterView): readonly VolumeOperation[] {
   return [
-    ...listHolds(view).map((hold) => toHoldOperation(view, hold)),
+    ...listLocks(view).map((lock) => toLockOperation(view, lock)),
     ...listActiveMoves(view).map((move) => toMoveOperation(view, move)),
   ];
 }
@@ -62,9 +62,9 @@ export function listOperations(view: ClusterView, volume: string, nodeId?: strin
 export function listBlockingOperations(
   view: ClusterView,
   volume: string,
-  ownHoldId?: string,
+  ownLockId?: string,
 ): readonly VolumeOperation[] {
-  return listOperations(view, volume).filter(({ id, givesWay }) => !givesWay && id !== ownHoldId);
+  return listOperations(view, volume).filter(({ id, givesWay }) => !givesWay && id !== ownLockId);
 }
 
 /** Refuses a command if the list has any operation. Errors: `conflict`. */
@@ -74,14 +74,14 @@ export function refuseDuring([operation]: readonly VolumeOperation[]): void {
   throw new ClusterError('conflict', `the cluster is ${operation.text}${advice}`);
 }
 
-export function toHoldOperation(view: ClusterView, hold: VolumeHold): VolumeOperation {
-  const { id, by, volume, to, isAbandoned } = hold;
+export function toLockOperation(view: ClusterView, lock: VolumeLock): VolumeOperation {
+  const { id, by, volume, to, isAbandoned } = lock;
   const host = getHostname(view, to);
   const text = isAbandoned
     ? `waiting for node ${host} to finish or drop the ${by} of volume "${volume}"`
     : `${by === 'restore' ? 'restoring' : 'importing'} volume "${volume}" on node ${host}`;
-  // A hold never waits for a dead node: it ends when its node is down.
-  return { id, volumes: [volume], nodeIds: listHeldNodeIds(hold), text, givesWay: false };
+  // A lock never waits for a dead node: it ends when its node is down.
+  return { id, volumes: [volume], nodeIds: listLockedNodeIds(lock), text, givesWay: false };
 }
 
 function toMoveOperation(view: ClusterView, move: Move): VolumeOperation {

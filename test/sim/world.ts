@@ -21,7 +21,7 @@ import { hasEnded } from '../../src/model/volumes/move.ts';
 import type { Authority } from '../../src/pki/issue.ts';
 import type { ManagerService } from '../../src/rpc/port.ts';
 import { slotOf } from '../../src/tasks/slot.ts';
-import { listHolds } from '../../src/volumes/operations.ts';
+import { listLocks } from '../../src/volumes/operations.ts';
 import type { Executor } from '../../src/worker/executor/port.ts';
 import type { NetworkStateDriver } from '../../src/worker/network/network-driver.ts';
 import { AgentHost } from './agent-host.ts';
@@ -384,8 +384,8 @@ export class World {
     }
     const move = [...view.list('move')].find(({ phase }) => !hasEnded(phase));
     if (move !== undefined) return `the move of ${move.volumes.join()} is ${move.phase}`;
-    const [hold] = listHolds(view);
-    if (hold !== undefined) return `${hold.volume} is held for ${hold.id}`;
+    const [lock] = listLocks(view);
+    if (lock !== undefined) return `${lock.volume} is locked for ${lock.id}`;
     // A task that hands over may still resume after a reboot, and run through the monitor period.
     const next = [...view.list('task')].find(({ replaces, desired, status }) => {
       if (replaces === undefined || desired > TaskState.running) return false;

@@ -10,7 +10,7 @@ import { isOneOff } from '../../model/services/one-off.ts';
 import type { Labels } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { listHeldNodeIds, type VolumeHold } from '../../model/volumes/volume-hold.ts';
+import { listLockedNodeIds, type VolumeLock } from '../../model/volumes/volume-lock.ts';
 import { chooseRestoreTarget, findRestoreRefusal } from '../../scheduler/index.ts';
 import { imaginedTask } from '../../tasks/hypothetical-task.ts';
 import { hostnameOf } from '../../tasks/name.ts';
@@ -210,11 +210,11 @@ function lookUpNode(view: ClusterView, reference: string): Node {
 /** Lists the tasks that use the volume on the target, or on the node that has it now. */
 export function listTasksInTheWay(
   view: ClusterView,
-  hold: Pick<VolumeHold, 'volume' | 'to' | 'from'>,
+  lock: Pick<VolumeLock, 'volume' | 'to' | 'from'>,
 ): readonly Task[] {
-  return listHeldNodeIds(hold).flatMap((id) => {
+  return listLockedNodeIds(lock).flatMap((id) => {
     const node = view.get('node', id);
-    return [...view.tasksOfNode(id)].filter((task) => mayRunOn(task, node) && usesAny(task, [hold.volume], node));
+    return [...view.tasksOfNode(id)].filter((task) => mayRunOn(task, node) && usesAny(task, [lock.volume], node));
   });
 }
 

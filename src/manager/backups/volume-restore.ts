@@ -1,18 +1,18 @@
 /**
- * Replaces the files of one volume by those of a backup, under a hold
- * (`model/volumes/volume-hold.ts`).
+ * Replaces the files of one volume by those of a backup, under a lock
+ * (`model/volumes/volume-lock.ts`).
  *
- * 1. One transaction stores the hold, and asks the volume's tasks to leave. Their successors wait
+ * 1. One transaction stores the lock, and asks the volume's tasks to leave. Their successors wait
  *    in the scheduler.
  * 2. Once the tasks have stopped, the node unpacks the archive beside the volume. It swaps the
  *    files in only if the archive is whole, and keeps its earlier ones as an old copy, under
  *    another name. Files on another node keep their name, and only lose the claim in step 3.
- * 3. One transaction gives the restored files the claim, with a new generation, and ends the hold.
+ * 3. One transaction gives the restored files the claim, with a new generation, and ends the lock.
  *    The successors then start on them.
  *
- * If a step fails, the hold is abandoned and the claim stays as it was. If the leader is lost, the
- * next one abandons the hold (`loop.ts`), and nobody resumes the restore.
- * `manager/volumes/holds.ts` ends an abandoned hold once the node has taken or dropped the files,
+ * If a step fails, the lock is abandoned and the claim stays as it was. If the leader is lost, the
+ * next one abandons the lock (`loop.ts`), and nobody resumes the restore.
+ * `manager/volumes/locks.ts` ends an abandoned lock once the node has taken or dropped the files,
  * is down, or stays silent. The successors then start on the claimed copy, which has the restored
  * files only if the swap has happened there. If no node has a claim, rule 8 of
  * `model/volumes/claim.ts` keeps them waiting for a restore. Where it does not apply, they adopt a
@@ -30,7 +30,7 @@ import { ClusterError, isKind, refused, toClusterError } from '../../lib/errors.
 import { stopGraceMs } from '../../model/defaults.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
-import type { VolumeHold } from '../../model/volumes/volume-hold.ts';
+import type { VolumeLock } from '../../model/volumes/volume-lock.ts';
 import { findRestartRefusal } from '../../scheduler/index.ts';
 import { acceptsLeave } from '../../tasks/leave.ts';
 import { hostnameOf } from '../../tasks/name.ts';
@@ -38,12 +38,12 @@ import { isWanted } from '../../tasks/task.ts';
 import { findPresentCopy, findUsableCopy } from '../../volumes/backups.ts';
 import { warnOfCutOffTasks } from '../../volumes/given-up.ts';
 import { findReported } from '../../volumes/moves.ts';
-import { listBlockingOperations, listHolds, refuseDuring } from '../../volumes/operations.ts';
+import { listBlockingOperations, listLocks, refuseDuring } from '../../volumes/operations.ts';
 import type { Transaction } from '../store/port.ts';
 import { adoptRestored } from '../writes/backups.ts';
 import { restoreKeptVolume } from '../writes/kept-volumes.ts';
 import { askToLeave } from '../writes/leave.ts';
-import { abandonHolds, beginHold, endHold } from '../writes/volume-holds.ts';
+import { abandonLocks, beginLock, endLock } from '../writes/volume-locks.ts';
 import type { SavedVolume } from './catalogue.ts';
 import { type BackupContext, waitUntil } from './context.ts';
 import { makeStreamError, withNodeStream } from './node-stream.ts';
@@ -53,8 +53,8 @@ import { describeWayBack } from './way-back.ts';
 const stopLimitMs = 15 * 60_000;
 const listedLimitMs = 30_000;
 /**
- * How long a failed restore waits for its abandoned hold to end. After this time the command
- * returns, although the hold still waits for the node.
+ * How long a failed restore waits for its abandoned lock to end. After this time the command
+ * returns, although the lock still waits for the node.
  */
 const releaseLimitMs = 10_000;
 /**
@@ -68,7 +68,7 @@ export class VolumeRestore {
   readonly #saved: SavedVolume;
   readonly #node: Node;
   readonly #isForced: boolean;
-  readonly #hold: VolumeHold;
+  readonly #lock: VolumeLock;
   /**
    * The state of the node's files. `unknown`: the node has the whole archive, and has not said what
    * became of it.
@@ -85,7 +85,7 @@ export class VolumeRestore {
     const { volume } = saved;
     const from = findUsableCopy(context.store.view, saved)?.node.id;
     const id = `${context.progress.id} ${volume} ${saved.lineage}`;
-    this.#hold = { id, by: 'restore', volume, to: node.id, ...defined({ from }) };
+    this.#lock = { id, by: 'restore', volume, to: node.id, ...defined({ from }) };
   }
 
   /** Restores the volume. Errors: the message of each says what state the files are in. */
@@ -93,7 +93,7 @@ export class VolumeRestore {
     const { store, progress } = this.#context;
     const { volume } = this.#saved;
     const home = findUsableCopy(store.view, this.#saved)?.node;
-    const stopped = listTasksInTheWay(store.view, this.#hold);
+    const stopped = listTasksInTheWay(store.view, this.#lock);
     try {
       await this.#waitForJobs();
       await store.transact((tx) => this.#begin(tx));
@@ -125,7 +125,7 @@ export class VolumeRestore {
   async #waitForJobs(): Promise<void> {
     const { store, progress } = this.#context;
     const find = () =>
-      listTasksInTheWay(store.view, this.#hold).find((task) => isStartedJob(store.view, task))?.serviceName;
+      listTasksInTheWay(store.view, this.#lock).find((task) => isStartedJob(store.view, task))?.serviceName;
     const advice = (name: string) => `the job ${name} to end, or for "tscluster service stop ${name}"`;
     const first = find();
     if (first === undefined) return;
@@ -134,11 +134,11 @@ export class VolumeRestore {
       throw refused(`it has waited ${stopLimitMs / 60_000} minutes for ${advice(find() ?? first)}`);
   }
 
-  /** Stores the hold and asks the tasks to leave, unless one of them could not start again. */
+  /** Stores the lock and asks the tasks to leave, unless one of them could not start again. */
   #begin(tx: Transaction): void {
-    beginHold(tx, this.#hold);
+    beginLock(tx, this.#lock);
     this.#refuseReturned(tx);
-    const tasks = listTasksToStop(tx, this.#hold);
+    const tasks = listTasksToStop(tx, this.#lock);
     const refusal = findRestartRefusal(tx, tasks, this.#saved.volume, this.#node.id);
     if (refusal !== undefined) throw refused(refusal);
     for (const task of tasks) askToLeave(tx, task, { reason: 'volume' });
@@ -177,20 +177,20 @@ export class VolumeRestore {
 
   /**
    * Waits for the volume's tasks to stop, and asks them again to leave, because a task may have got
-   * its node at the moment when the hold began.
+   * its node at the moment when the lock began.
    */
   async #stopTasks(): Promise<void> {
     const { store, progress } = this.#context;
-    const hold = this.#hold;
+    const lock = this.#lock;
     const ask = (tx: Transaction) => {
-      for (const task of listTasksToStop(tx, hold)) askToLeave(tx, task, { reason: 'volume' });
+      for (const task of listTasksToStop(tx, lock)) askToLeave(tx, task, { reason: 'volume' });
     };
     const haveStopped = async () => {
-      if (listTasksToStop(store.view, hold).length > 0) await store.transact(ask);
-      return listTasksInTheWay(store.view, hold).length === 0;
+      if (listTasksToStop(store.view, lock).length > 0) await store.transact(ask);
+      return listTasksInTheWay(store.view, lock).length === 0;
     };
-    progress.begin(`waiting for the tasks of ${hold.volume} to stop`);
-    const graceMs = Math.max(0, ...listTasksInTheWay(store.view, hold).map(({ spec }) => stopGraceMs(spec)));
+    progress.begin(`waiting for the tasks of ${lock.volume} to stop`);
+    const graceMs = Math.max(0, ...listTasksInTheWay(store.view, lock).map(({ spec }) => stopGraceMs(spec)));
     if (!(await waitUntil(this.#context, stopLimitMs + graceMs, haveStopped)))
       throw refused('its tasks have not stopped');
   }
@@ -229,18 +229,18 @@ export class VolumeRestore {
     return findReported(view.get('node', this.#node.id), this.#saved.volume) !== undefined;
   }
 
-  /** Gives the restored files the claim, and ends the hold. Returns warnings. */
+  /** Gives the restored files the claim, and ends the lock. Returns warnings. */
   #adopt(tx: Transaction): readonly string[] {
     const { volume } = this.#saved;
     const target = tx.get('node', this.#node.id);
     if (target === undefined) throw refused('the node was removed meanwhile');
     // A move that had given way goes on when its node returns, with later files.
-    refuseDuring(listBlockingOperations(tx, volume, this.#hold.id));
+    refuseDuring(listBlockingOperations(tx, volume, this.#lock.id));
     const left = `, or delete the restored copy with "tscluster volume rm --node ${hostnameOf(target)} ${volume}"`;
     if (findUsableCopy(tx, this.#saved)?.node.id !== target.id) this.#refuseReturned(tx, left);
     const givenUp = findPresentCopy(tx, this.#saved);
     adoptRestored(tx, this.#saved, target);
-    endHold(tx, this.#hold.id);
+    endLock(tx, this.#lock.id);
     const { kept } = this.#saved;
     return [
       ...(givenUp === undefined ? [] : warnOfCutOffTasks(tx, [givenUp])),
@@ -249,15 +249,15 @@ export class VolumeRestore {
   }
 
   /**
-   * Abandons the hold, and waits a little for its end. If that write fails, the `BackupLoop` of
-   * this leader or of the next abandons the hold.
+   * Abandons the lock, and waits a little for its end. If that write fails, the `BackupLoop` of
+   * this leader or of the next abandons the lock.
    */
   async #abandon(): Promise<void> {
     const { store } = this.#context;
-    const isOurs = ({ id }: VolumeHold) => id === this.#hold.id;
+    const isOurs = ({ id }: VolumeLock) => id === this.#lock.id;
     await store
-      .transact((tx) => abandonHolds(tx, isOurs))
-      .then(() => waitUntil(this.#context, releaseLimitMs, () => !listHolds(store.view).some(isOurs)))
+      .transact((tx) => abandonLocks(tx, isOurs))
+      .then(() => waitUntil(this.#context, releaseLimitMs, () => !listLocks(store.view).some(isOurs)))
       .catch(() => {});
   }
 
@@ -272,8 +272,8 @@ export class VolumeRestore {
   }
 }
 
-function listTasksToStop(view: ClusterView, hold: VolumeHold): readonly Task[] {
-  return listTasksInTheWay(view, hold).filter(
+function listTasksToStop(view: ClusterView, lock: VolumeLock): readonly Task[] {
+  return listTasksInTheWay(view, lock).filter(
     (task) => isWanted(task) && acceptsLeave(task, 'volume') && !isStartedJob(view, task),
   );
 }

@@ -22,8 +22,8 @@ export function describeClusterChange({ before, after }: TableEvent<'cluster'>):
     settings.length > 0 && `changed ${listed(settings)}`,
     before.recoveredAt !== after.recoveredAt && 'recovered',
     ...describeCredentials(before, after),
-    ...listNewHolds(before, after).map((hold) => `${hold} started`),
-    ...listNewHolds(after, before).map((hold) => `${hold} ended`),
+    ...listNewLocks(before, after).map((lock) => `${lock} started`),
+    ...listNewLocks(after, before).map((lock) => `${lock} ended`),
   ]
     .filter(Boolean)
     .join('; ');
@@ -62,8 +62,8 @@ function* describeCredentials(before: Cluster, after: Cluster): Iterable<string>
   if (after.unlockKey !== undefined && after.unlockKey !== before.unlockKey) yield 'new unlock key';
 }
 
-function listNewHolds({ volumeHolds: known = [] }: Cluster, { volumeHolds = [] }: Cluster): readonly string[] {
+function listNewLocks({ volumeHolds: known = [] }: Cluster, { volumeHolds = [] }: Cluster): readonly string[] {
   return volumeHolds
-    .filter(({ id }) => !known.some((hold) => hold.id === id))
+    .filter(({ id }) => !known.some((lock) => lock.id === id))
     .map(({ by, volume }) => `${by} of volume ${volume}`);
 }

@@ -7,7 +7,7 @@ export interface BackupStatus {
   readonly since: number;
   /**
    * Runs are suspended: the cluster was restored, and the original may still use the repository.
-   * This is no `VolumeHold`.
+   * This is no `VolumeLock`.
    */
   readonly isHeld?: true;
   readonly running?: RunMark;

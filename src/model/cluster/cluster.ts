@@ -10,7 +10,7 @@ import type { StoreObject } from '../store-object.ts';
 import type { BindHome } from '../volumes/bind.ts';
 import type { LostClaim } from '../volumes/claim.ts';
 import type { InterruptedStart } from '../volumes/first-start.ts';
-import type { VolumeHold } from '../volumes/volume-hold.ts';
+import type { VolumeLock } from '../volumes/volume-lock.ts';
 import { type Rebalancing } from './rebalancing.ts';
 
 /** The one object of the `clusters` table. */
@@ -81,7 +81,7 @@ export interface Cluster extends StoreObject {
   readonly bindHomes?: readonly BindHome[];
   /** The interrupted first starts whose files have not been replaced, oldest first. */
   readonly interruptedStarts?: readonly InterruptedStart[];
-  readonly volumeHolds?: readonly VolumeHold[];
+  readonly volumeHolds?: readonly VolumeLock[];
   /**
    * This field and the next are not in the services, because a write there would look like a change
    * to a deploy that is under way.

@@ -12,7 +12,7 @@ import { isOneOff } from '../../model/services/one-off.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { Move, MoveSpec } from '../../model/volumes/move.ts';
-import { listHeldNodeIds } from '../../model/volumes/volume-hold.ts';
+import { listLockedNodeIds } from '../../model/volumes/volume-lock.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { isDeparting, isOnNode, isWanted } from '../../tasks/task.ts';
 import { listNeededSources, mayWriteToBind } from '../../tasks/volumes/binds.ts';
@@ -32,7 +32,7 @@ import { describeWait } from '../../volumes/data-notes.ts';
 import { findHome, findHomes, findPreferredCopy, mayPartFrom } from '../../volumes/home.ts';
 import { listLostVolumes } from '../../volumes/lost.ts';
 import { describeMoveSpec, findFailedMove, findMarkedVolume, findReported, usesAny } from '../../volumes/moves.ts';
-import { listHolds, listOperations, toHoldOperation } from '../../volumes/operations.ts';
+import { listLocks, listOperations, toLockOperation } from '../../volumes/operations.ts';
 import type { FilterName } from '../filters.ts';
 import type { NodeInfo } from '../node-info.ts';
 import { describeRefusal } from '../refusal-text.ts';
@@ -97,7 +97,7 @@ function placeByClaims(request: PlacementRequest): VolumePlacement {
   const { view, task, consumer } = request;
   // The slot owns no volume, so it can do without its files.
   if (consumer.own.length === 0) {
-    const wait = waitForHold(view, task);
+    const wait = waitForLock(view, task);
     return wait === undefined ? placeOnPreferredNode(request) : { wait };
   }
   const all = findHomes(view, consumer);
@@ -108,7 +108,7 @@ function placeByClaims(request: PlacementRequest): VolumePlacement {
     waitForReports(request, all) ??
     waitForLostVolume(request) ??
     homes.map((home) => waitForFiles(request, home)).find(Boolean) ??
-    waitForHold(view, task, homes);
+    waitForLock(view, task, homes);
   if (wait !== undefined) return { wait };
 
   const [home] = homes;
@@ -261,7 +261,7 @@ function waitForReports({ view, consumer }: PlacementRequest, homes: readonly Vo
 
 /**
  * Makes the task wait for a volume that no node has (rule 8), until its host is back or a user has
- * decided. `waitForHold` covers the restore of a volume that a node still has.
+ * decided. `waitForLock` covers the restore of a volume that a node still has.
  */
 function waitForLostVolume({ view, consumer }: PlacementRequest): VolumeWait | undefined {
   const [lost] = listLostVolumes(view, consumer);
@@ -303,14 +303,14 @@ function findViableMove(view: ClusterView, { volume, node }: VolumeCopy): Move |
  * Makes the task wait while its volume is replaced (rule 9), unless the task is bound to a node
  * with other files.
  */
-export function waitForHold(view: ClusterView, task: Task, homes: readonly VolumeCopy[] = []): VolumeWait | undefined {
+export function waitForLock(view: ClusterView, task: Task, homes: readonly VolumeCopy[] = []): VolumeWait | undefined {
   const node = view.get('node', task.nodeId);
-  const hold = listHolds(view).find((one) => {
+  const lock = listLocks(view).find((one) => {
     const bound = node ?? (homes.find(({ volume }) => volume === one.volume) ?? homes[0])?.node;
-    return usesAny(task, [one.volume], bound) && (bound === undefined || listHeldNodeIds(one).includes(bound.id));
+    return usesAny(task, [one.volume], bound) && (bound === undefined || listLockedNodeIds(one).includes(bound.id));
   });
-  if (hold === undefined) return undefined;
-  return { err: toHoldOperation(view, hold).text, until: forever, waitsFor: { code: 'move', volume: hold.volume } };
+  if (lock === undefined) return undefined;
+  return { err: toLockOperation(view, lock).text, until: forever, waitsFor: { code: 'move', volume: lock.volume } };
 }
 
 /**

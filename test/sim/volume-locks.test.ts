@@ -24,7 +24,7 @@ const running = (run: BackupRun, name = 'db') =>
 const tagsOf = (run: BackupRun) => running(run).map(({ spec }) => Number(spec.ContainerSpec.Image.at(-1)));
 const idsOf = (tasks) => tasks.map(({ id }) => id);
 const problems = (run: BackupRun) => serviceProblems(run.view, run.world.clock.now())(run.view.serviceByName('db'));
-const holds = (run: BackupRun) => run.view.cluster().volumeHolds ?? [];
+const locks = (run: BackupRun) => run.view.cluster().volumeHolds ?? [];
 const filesOn = (run: BackupRun, host: string) => run.host(host).volumes.disk.contents.get('data');
 
 function exit(run: BackupRun, name: string, code: number): void {
@@ -79,7 +79,7 @@ describe('the tasks of a restored volume', () => {
     run.world.slowContainers = true;
     await run.put(withImage(specOf('db'), 2), 0);
     const job = await run.begin(forced);
-    await run.until('it is held', () => holds(run).length);
+    await run.until('it is locked', () => locks(run).length);
     run.world.slowContainers = false;
     expect((await run.end(job)).Failures).toEqual([]);
     await run.world.pass(30_000);
@@ -168,7 +168,7 @@ describe('the tasks of a restored volume', () => {
       expect.stringMatching(/db.1 could not start again on node a1 \(it is paused\).*active a1.*no files were changed/),
     ]);
     await run.world.pass(5_000);
-    expect([idsOf(running(run)), holds(run)]).toEqual([before, []]);
+    expect([idsOf(running(run)), locks(run)]).toEqual([before, []]);
   });
 
   test('do not stop if their node has no room for the backup', async () => {
@@ -176,7 +176,7 @@ describe('the tasks of a restored volume', () => {
     const before = idsOf(running(run));
     run.host('a1').volumes.fault = 'full';
     expect((await run.work(forced)).Failures).toEqual([expect.stringContaining('node a1 cannot take it')]);
-    expect([idsOf(running(run)), holds(run)]).toEqual([before, []]);
+    expect([idsOf(running(run)), locks(run)]).toEqual([before, []]);
   });
 
   test('get a warning if they have another volume, which is of a later moment', async () => {
@@ -187,7 +187,7 @@ describe('the tasks of a restored volume', () => {
   });
 });
 
-describe('a hold', () => {
+describe('a lock', () => {
   test('keeps other commands away, and a drain moves the restored files afterwards', async () => {
     const run = await withBackup();
     const job = await beginSlowly(run);
@@ -210,9 +210,9 @@ describe('a hold', () => {
     await run.put(neverRestarts(specOf('db')));
     await run.save();
     await run.step(await run.begin(forced), step);
-    await run.until('it is stored', () => holds(run).length);
+    await run.until('it is stored', () => locks(run).length);
     await run.elect();
-    await run.until('db runs', () => holds(run).length === 0 && run.at());
+    await run.until('db runs', () => locks(run).length === 0 && run.at());
   });
 
   test('outlasts its leader for as long as the node is at work', async () => {
@@ -237,7 +237,7 @@ describe('a hold', () => {
     const job = await beginSlowly(run);
     await run.powerOff('a1');
     expect((await run.end(job)).Failures).toEqual([expect.stringMatching(/a1 has either dropped .* or has all/)]);
-    await run.until('it has ended', () => holds(run).length === 0);
+    await run.until('it has ended', () => locks(run).length === 0);
     expect(run.waits()).toContain('tscluster volume restore data');
     expect((await run.restore('data')).Failures).toEqual([]);
   });
