@@ -1,4 +1,4 @@
-# PostgreSQL with a nightly backup by restic. docs/databases.md has the commands, also for a restore.
+# PostgreSQL with a nightly backup by restic. docs/reference/backups.md has the commands.
 services:
   db:
     image: postgres:17-alpine

@@ -30,7 +30,7 @@ function stepsOf(page: string): readonly Block[] {
   // Only two managers are left, and neither may be switched off.
   const demotion = { kind: 'sh', text: 'tscluster node demote host2' };
   // This cluster has no database for the dry run to show, and the next page still needs host2.
-  return [...blocksIn(file, 'Reboots'), demotion, ...blocksIn(file, 'Draining a node').slice(-1)];
+  return [...blocksIn(file, 'Rebooting all hosts in turn'), demotion, ...blocksIn(file, 'Draining a node').slice(-1)];
 }
 
 describe.skipIf(findProgram('docker') === undefined)('the guides', () => {

@@ -69,7 +69,7 @@ describe.skipIf(lacksPrograms)('the first month', () => {
   });
 
   test('the repository accepts only its new password', async () => {
-    const [add, update, remove] = blocksIn('docs/backup.md', 'Change the password');
+    const [add, update, remove] = blocksIn('docs/reference/backups.md', 'Change the password');
     const listKeys = () => laptop.run('set -a; . ./old.env; restic key list --json');
     laptop.write({ 'old.env': read('restic.env'), 'new-password.txt': 'three\n' });
     const [{ id }] = JSON.parse((await listKeys()).stdout);

@@ -58,7 +58,7 @@ describe.skipIf(lacks('restic') || lacks('pg_ctlcluster'))('the shop', () => {
     const [save, powerOff, ...restore] = blocksIn('docs/moving.md', 'From a backup');
     await follow(4, [save, powerOff], names);
     await site.found(host(2));
-    await follow(2, blocksIn('docs/moving.md', 'If you have already created a new cluster'), names);
+    await follow(2, blocksIn('docs/reference/backups.md', 'If you have already created a new cluster'), names);
     await follow(2, restore, names);
     expect([await countOrders(host(2)), await listNodes(2)]).toEqual([1002, ['n2']]);
     expect(await running(host(2), 'shop_web')).toHaveLength(1);
@@ -68,21 +68,21 @@ describe.skipIf(lacks('restic') || lacks('pg_ctlcluster'))('the shop', () => {
     await host(3).start();
     await site.found(host(3));
     const SNAPSHOT = (await listSnapshots()).at(-1).short_id;
-    await follow(3, blocksIn('docs/moving.md', 'Take one volume from another cluster'), { SNAPSHOT });
+    await follow(3, blocksIn('docs/reference/backups.md', 'Take one volume from another cluster'), { SNAPSHOT });
     expect(await countOrders(host(3))).toBe(1002);
     await host(3).powerOff();
   });
 
   test('comes back with its rows after it was removed', async () => {
     await host(2).ok(['stack', 'rm', '--volumes', 'shop']);
-    await follow(2, blocksIn('docs/backup.md', 'Bring back a removed stack'));
+    await follow(2, blocksIn('docs/reference/backups.md', 'Bring back a removed stack'));
     expect(await countOrders(host(2))).toBe(1002);
   });
 
   test('gets a new repository after restic.env is lost, and can still restore from the old one', async () => {
     await addOrder(2, 1003);
     site.writeResticEnv('second');
-    const [renew, goBack] = blocksIn('docs/backup.md', 'If you have lost restic.env');
+    const [renew, goBack] = blocksIn('docs/reference/backups.md', 'If you have lost restic.env');
     await follow(2, [renew]);
     expect(await listSnapshots()).toHaveLength(1);
     await follow(2, [goBack]);
@@ -121,7 +121,7 @@ describe.skipIf(lacks('restic') || lacks('pg_ctlcluster'))('the shop', () => {
   test('erases its old volume from the backups, which stay usable', async () => {
     await host(2).ok(['volume', 'rm', 'shop_data']);
     const SNAPSHOTS = (await listSnapshots()).map(({ short_id }) => short_id).join(' ');
-    await follow(2, blocksIn('docs/backup.md', 'Erase a deleted volume from the backups'), { SNAPSHOTS });
+    await follow(2, blocksIn('docs/reference/backups.md', 'Erase a deleted volume from the backups'), { SNAPSHOTS });
     expect(await listSnapshots()).toEqual([]);
     expect(await restic('prune --dry-run --max-unused 0')).toMatch(/total prune: +0 blobs/);
     expect(await host(2).ok(['backups', 'check'])).toContain('is whole');

@@ -68,7 +68,7 @@ describe.skipIf(lacksPostgres).each(isAll ? [1, 3] : [1])('with replicas: %i', (
       async () => {
         const listTasks = async () => (await running(hosts.host(1), 'shop_web')).map(({ id }) => id);
         const before = await listTasks();
-        const [{ text }] = blocksIn('docs/https.md', 'Security headers and compression');
+        const [{ text }] = blocksIn('docs/reference/routes.md', 'Security headers and compression');
         const [route] = parse(text)['x-routes'];
         // A policy shows that the browser obeys the route's headers.
         route.headers['Content-Security-Policy'] = "default-src 'self'";

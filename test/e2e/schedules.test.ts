@@ -1,4 +1,4 @@
-/** docs/schedules.md and docs/databases.md on real containers. */
+/** docs/schedules.md, and the backup of a large database, on real containers. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
@@ -53,7 +53,7 @@ test('the commands of the page back up a database that is being written, and res
   const repository = await serveRestic(hosts.outside);
   onTestFinished(repository.close);
   const [setUp, restore] = ['Set up the job', 'Restore the database'].map((heading) =>
-    blocksIn('docs/databases.md', heading)[0].text.trim().split('\n'),
+    blocksIn('docs/reference/backups.md', heading)[0].text.trim().split('\n'),
   );
   const follow = async (lines: string[]) => {
     for (const line of lines)
