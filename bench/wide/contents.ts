@@ -49,8 +49,11 @@ function describeApp(): object {
   };
 }
 
-/** All services use the secret and the config `$SHARED`. `$RELEASE` changes the first service. */
-function describeShop(serviceCount: number): object {
+/**
+ * All services share a secret and a config, and `$RELEASE` changes the first. The usual /24 would
+ * make a restart of 100 services wait minutes for freed addresses.
+ */
+function describeShop(serviceCount: number, subnet: string): object {
   const services = count(serviceCount, (at) => ({
     ...describeService(`shop${at}`, 1),
     ...(at === 0 ? { hostname: `release-\${RELEASE:-0}` } : {}),
@@ -58,10 +61,11 @@ function describeShop(serviceCount: number): object {
     secrets: ['shared'],
     configs: ['shared'],
   }));
-  const shared = { shared: { external: true, name: `\${SHARED:-shared}` } };
+  const shared = { shared: { external: true } };
   return {
     version: '3.8',
     services: Object.fromEntries(services.map((service, at) => [`shop${at}`, service])),
+    networks: { default: { ipam: { config: [{ subnet }] } } },
     secrets: shared,
     configs: shared,
   };
@@ -74,7 +78,8 @@ export function listFiles({ times }: Size): Files {
     password: 'a password\n',
     settings: 'name = value\n'.repeat(400),
     'app.yaml': toYaml(describeApp()),
-    'shop.yaml': toYaml(describeShop(10 * times)),
+    'shop.yaml': toYaml(describeShop(10 * times, '10.200.0.0/20')),
+    'new.yaml': toYaml(describeShop(10 * times, '10.201.0.0/20')),
     'new.tar': archive('new'),
     ...Object.fromEntries(count(2 * times, (at) => [`image${at}.tar`, archive(`image${at}`)])),
   };

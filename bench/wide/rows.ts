@@ -60,7 +60,7 @@ const emptyCache = 'docker node update --label-add change=$RANDOM $SPARE';
 const reads: readonly Row[] = [
   ...readsOfBoth.map((line): Row => ({ line, docker, before: emptyCache })),
   ...readsOfOurs.map((line) => ({ line })),
-  { line: 'stack diff -c shop.yaml new', exits: 1 },
+  { line: 'stack diff -c new.yaml new', exits: 1 },
   { line: 'backup verify state', before: 'tscluster backup state' },
   { line: 'dashboard', use: visitDashboard },
   { line: 'port-forward many.1 0:80', use: async () => {} },
@@ -98,8 +98,8 @@ const deployApp = 'APP=new tscluster stack deploy -c app.yaml new';
 
 /** Docker's client detaches, as it does by default. Its wait takes seconds for each service. */
 const stacks: readonly Row[] = [
-  { line: 'stack deploy -c shop.yaml new', docker, isDetached, after: `tscluster ${removeNew}` },
-  { line: removeNew, docker, before: 'tscluster stack deploy -c shop.yaml new' },
+  { line: 'stack deploy -c new.yaml new', docker, isDetached, after: `tscluster ${removeNew}` },
+  { line: removeNew, docker, before: 'tscluster stack deploy -c new.yaml new' },
   { line: 'stack rm --volumes new', note: 'six services', before: deployApp },
   {
     line: 'stack deploy --env-file app.env -c app.yaml app1',
