@@ -1,4 +1,4 @@
-# A proxy of your own, for what routes leave out (docs/https.md): here compression and sticky cookies.
+# A proxy of your own, for what routes leave out (docs/https.md): here sessions that stick by a cookie.
 #   tscluster stack deploy -c stacks/traefik.yml front && curl -i -H 'Host: web.localhost' http://127.0.0.1/
 # It takes port 80, so the cluster can have no routes. The socket gives Traefik full access to the cluster.
 services:

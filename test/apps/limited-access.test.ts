@@ -41,7 +41,7 @@ beforeAll(async () => {
   // The workflow is the first to deploy staging.
   const [file, commands] = blocksIn('docs/staging.md', 'Staging beside production');
   await guide.follow([file, { ...commands, text: commands.text.replace(/.*stack deploy.*\n?/, '') }]);
-  push = await setUpWorkflow(guide, laptop);
+  push = await setUpWorkflow(guide, laptop, product);
   await deployPostgres();
 });
 afterAll(() => (process.env['KEEP'] === '1' ? undefined : hosts?.down()));

@@ -47,15 +47,14 @@ beforeAll(async () => {
 });
 afterAll(() => hosts?.down());
 
-test("the README's path leads through a service and a stack to a dead node", async () => {
+test("the README's path leads through a service to a dead node", async () => {
   const [install] = blocksIn('README.md', 'Install');
   // `releases/npm` and the guests run the lines before this one.
   await guide.run('laptop', /export .*/.exec(install.text)[0]);
-  for (const heading of ['Run a service', 'Deploy a stack', 'Lose a node'])
-    await guide.follow(blocksIn('README.md', heading));
+  for (const heading of ['Run a service', 'Lose a node']) await guide.follow(blocksIn('README.md', heading));
   await guide.follow([{ kind: 'test', text: 'power on host1' }]);
   await manager.ok(beCalm);
-  await guide.run('laptop', 'tscluster service rm web && tscluster stack rm --detach=false shop');
+  await guide.run('laptop', 'tscluster service rm web');
 });
 
 test('a volume comes from Swarm and goes back, with its owners and without outdated files', async () => {

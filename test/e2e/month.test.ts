@@ -104,7 +104,10 @@ describe.skipIf(lacksPrograms)('the first month', () => {
 
   test('staging has its own secrets and data, and a password on each route', async () => {
     await follow('staging', 'Staging beside production');
-    await follow('staging', "Copy production's data to staging");
+    await laptop.ok('tscluster exec shop_db pg_dump -U postgres -Fc postgres > ~/shop.dump');
+    await laptop.ok(
+      'tscluster exec -i staging_db pg_restore -U postgres -d postgres --clean --if-exists -1 < ~/shop.dump',
+    );
     await query('staging', 'delete from orders where id::int > 1');
     expect([await countOrders('staging'), await countOrders('shop')]).toEqual(['1\n', '1000\n']);
     expect(await laptop.ok('tscluster exec staging_web cat /run/secrets/api_key')).toBe('a-test-key\n');
@@ -112,7 +115,7 @@ describe.skipIf(lacksPrograms)('the first month', () => {
   });
 
   test('the workflow ships a good commit, and keeps a bad one from production', async () => {
-    const push = await setUpWorkflow(guide, laptop);
+    const push = await setUpWorkflow(guide, laptop, product);
     const database = await listTasks('shop_db');
     await product.release('v2');
     const visits = await visitDuring([hosts.host(1).address], async () => {
@@ -145,7 +148,7 @@ describe.skipIf(lacksPrograms)('the first month', () => {
 
   test("each counterpart of Compose's commands works", async () => {
     const table = sectionOf(readFileSync(join(projectDir, 'docs/from-compose.md'), 'utf8'), 'Commands');
-    for (const [, line] of table.matchAll(/\| `(tscluster .*)`/g)) await laptop.ok(line);
+    for (const [, line] of table.matchAll(/\| `(tscluster .*)`/g)) await laptop.ok(`SHA=last ${line}`);
     expect(await laptop.ok('tscluster volume ls --quiet')).toBe('staging_data\n');
   });
 

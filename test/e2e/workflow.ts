@@ -6,9 +6,19 @@ import { commandsOf } from '../support/markdown.ts';
 import { blocksIn, type Guide } from './guide.ts';
 import type { Result } from './hosts.ts';
 import type { Laptop } from './laptop.ts';
+import type { Product } from './product.ts';
+
+/** Names the image of each service that has `build` as the page names that of `web`. */
+function nameImages(product: Product): void {
+  const { image } = parse(blocksIn('docs/staging.md', 'Build once, then promote')[0].text).services.web;
+  for (const [name, service] of Object.entries(product.compose.services))
+    if (service['build'] !== undefined) service['image'] = image.replace('web', name);
+  product.save();
+}
 
 /** Creates the limited access and stores the secrets. Gives the function that pushes a commit. */
-export async function setUpWorkflow(guide: Guide, laptop: Laptop): Promise<() => Promise<Result>> {
+export async function setUpWorkflow(guide: Guide, laptop: Laptop, product: Product): Promise<() => Promise<Result>> {
+  nameImages(product);
   const read = (name: string) => readFileSync(join(laptop.dir, name), 'utf8').trim();
   await guide.follow(blocksIn('docs/remote-access.md', 'With a certificate').slice(0, 1));
   const [access, workflow] = blocksIn('docs/staging.md', 'A CI workflow');
