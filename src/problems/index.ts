@@ -13,7 +13,6 @@ import { wholeCluster, withMeasured, worstFirst } from '../model/problem.ts';
 import { pauseProblems } from './backup-pauses.ts';
 import { backupProblems } from './backups.ts';
 import { certificateProblems } from './certificates.ts';
-import { findClosedAccess } from './closed-access.ts';
 import { dataPathProblems } from './data-path.ts';
 import { deadPath } from './dead-path.ts';
 import { about, type ClusterFacts, hasLeader } from './facts.ts';
@@ -24,6 +23,7 @@ import { nodeProblems, ownProblems } from './nodes.ts';
 import { findWrongPorts } from './published-ports.ts';
 import { proxyProblems } from './routes.ts';
 import { serviceProblems } from './services.ts';
+import { findSuspendedAccess } from './suspended-access.ts';
 
 /**
  * Lists the cluster's problems, the worst first. `services` are the services to judge, by default
@@ -51,7 +51,7 @@ export function problemsOf(
     ...about(wholeCluster, backupProblems(facts)),
     ...about(wholeCluster, pauseProblems(facts.view)),
     ...about(wholeCluster, warnOfManyImages(view)),
-    ...about(wholeCluster, findClosedAccess(facts, services)),
+    ...about(wholeCluster, findSuspendedAccess(facts, services)),
     ...services.flatMap(serviceProblems(view, now)),
   ];
   // Leave out lost overlay packets while the tunnel is dead, because their problem would wrongly

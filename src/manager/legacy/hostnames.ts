@@ -5,7 +5,7 @@ import type { Service } from '../../model/objects.ts';
 import { revisionsOf } from '../../model/releases/revisions.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { addStableHostname, describeHostnameRisk, withHostname } from '../../model/volumes/hostname-risk.ts';
-import { warnOfClosingSpec } from '../../tasks/access/closure.ts';
+import { warnOfSuspendingSpec } from '../../tasks/access/suspension.ts';
 import { getDefaultHostname } from '../../tasks/name.ts';
 import { hasContainer, isLive } from '../../tasks/task.ts';
 import type { Store, Transaction } from '../store/port.ts';
@@ -31,7 +31,7 @@ function adopt(tx: Transaction, service: Service | undefined): void {
       : { ...spec, TaskTemplate: withHostname(spec.TaskTemplate, hostname) };
   const spec = named(service.spec);
   // On another stack's network a hostname needs a grant, or the access could change nothing.
-  if (warnOfClosingSpec(tx, spec, tx.now).length > warnOfClosingSpec(tx, service.spec, tx.now).length) return;
+  if (warnOfSuspendingSpec(tx, spec, tx.now).length > warnOfSuspendingSpec(tx, service.spec, tx.now).length) return;
   // A rollback must not take the name away again.
   const previousSpec = service.previousSpec && named(service.previousSpec);
   tx.update('service', { ...service, spec, ...defined({ previousSpec }) });

@@ -1,7 +1,7 @@
 /**
- * Finds why a limited access is closed, which means that it may change nothing. A cause is anything
- * with more rights that would run or read the images, volumes, secrets and configs which that
- * access writes. Pure.
+ * Finds why a limited access is suspended, which means that it may change nothing. A cause is
+ * anything with more rights that would run or read the images, volumes, secrets and configs which
+ * that access writes. Pure.
  */
 import {
   isLimited,
@@ -142,11 +142,11 @@ function listBorrowed(view: ClusterView, limit: Limit, spec: ServiceSpec): reado
 }
 
 /**
- * Lists what the spec uses of other limited accesses that are still open. Such a use would close
- * them, so no grant allows it. Otherwise a preview could stop the deploys of production by naming
- * production's image.
+ * Lists what the spec uses of other limited accesses that are not suspended yet. Such a use would
+ * suspend them, so no grant allows it. Otherwise a preview could stop the deploys of production by
+ * naming production's image.
  */
-export function listClosingNeeds(view: ClusterView, spec: ServiceSpec, now: number): readonly Need[] {
+export function listSuspendingNeeds(view: ClusterView, spec: ServiceSpec, now: number): readonly Need[] {
   return listLimited(view, now).flatMap(({ name, limit }) => {
     const borrowed = listBorrowed(view, limit, spec);
     if (borrowed.length === 0) return [];

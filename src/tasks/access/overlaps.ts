@@ -5,9 +5,9 @@
 import { isGranted, type LimitedAccess, owns, ownsName, splitGrant } from '../../model/access.ts';
 import { clusterRoutes } from '../../model/routes/routing.ts';
 import { findImageOwner, listLimited } from './causes.ts';
-import { explainClosure } from './closure.ts';
 import { describeGrant, givesRoot, reachesOtherStack } from './grants.ts';
 import { type Caller } from './remedies.ts';
+import { explainSuspension } from './suspension.ts';
 
 /** Lists the warnings about an access's limit. `added` has the grants that are new. */
 export function warnOfLimit(caller: Caller, added: readonly string[]): readonly string[] {
@@ -22,7 +22,7 @@ export function warnOfLimit(caller: Caller, added: readonly string[]): readonly 
   ]);
   return [
     ...added.flatMap((grant) => warnOfGrant(caller, grant)),
-    ...explainClosure(view, access, now),
+    ...explainSuspension(view, access, now),
     ...new Set(sites),
     ...loans,
   ];
@@ -39,7 +39,7 @@ function warnOfGrant({ view, access: { id, name, limit }, now }: Caller, grant: 
 }
 
 /**
- * Warns of the grants of `user` that the guard will refuse, because using them would close the
+ * Warns of the grants of `user` that the guard will refuse, because using them would suspend the
  * access `owner`.
  */
 function warnOfLoans(user: LimitedAccess, owner: LimitedAccess): readonly string[] {

@@ -9,7 +9,7 @@ import type { PlanRequest } from '../../model/messages/control.ts';
 import { imageIn } from '../../model/releases/image-pin.ts';
 import { stackLabel } from '../../model/services/labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
-import { listClosingNeeds } from './causes.ts';
+import { listSuspendingNeeds } from './causes.ts';
 import {
   listObjectNeeds,
   listServiceNeeds,
@@ -45,7 +45,7 @@ export function listRefusals(
     return [
       ...listServiceNeeds(view, limit, spec),
       ...(built.includes(spec.Name) ? needImage(limit, imageIn(spec)) : []),
-      ...listClosingNeeds(view, spec, now),
+      ...listSuspendingNeeds(view, spec, now),
     ];
   };
   return [

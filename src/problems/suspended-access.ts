@@ -2,14 +2,14 @@
 import type { Service } from '../model/objects.ts';
 import { addAdvice, offerCommand } from '../model/problem-text.ts';
 import { listLastingCauses, listLimited } from '../tasks/access/causes.ts';
-import { outlineCauses } from '../tasks/access/closure.ts';
+import { outlineCauses } from '../tasks/access/suspension.ts';
 import type { ClusterFacts, Found } from './facts.ts';
 
 /**
- * Finds the limited accesses that are closed. A closed access is only advice: nothing is down, and
- * whoever closed the access was warned.
+ * Finds the limited accesses that are suspended. A suspended access is only advice: nothing is
+ * down, and whoever suspended the access was warned.
  */
-export function findClosedAccess({ view, now }: ClusterFacts, services: readonly Service[]): readonly Found[] {
+export function findSuspendedAccess({ view, now }: ClusterFacts, services: readonly Service[]): readonly Found[] {
   return listLimited(view, now).flatMap((access): Found | [] => {
     const causes = listLastingCauses(view, access.limit, services);
     if (causes.length === 0) return [];

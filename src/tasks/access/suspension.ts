@@ -1,4 +1,4 @@
-/** Says that a limited access is closed for changes, why, and how to open it. Pure. */
+/** Says that a limited access is suspended, why, and how to lift that. Pure. */
 import { ClusterError } from '../../lib/errors.ts';
 import type { LimitedAccess } from '../../model/access.ts';
 import type { Labels, ServiceSpec } from '../../model/spec.ts';
@@ -8,29 +8,31 @@ import { type Caller, findRemedy, formatRemedy, type Remedy } from './remedies.t
 
 const causesShownMax = 5;
 
-/** Checks that the access is not closed for changes. Errors: `permission_denied`. */
-export function checkOpen(view: ClusterView, access: LimitedAccess, now: number): void {
-  const [why] = explainClosure(view, access, now);
+/** Checks that the access is not suspended. Errors: `permission_denied`. */
+export function checkNotSuspended(view: ClusterView, access: LimitedAccess, now: number): void {
+  const [why] = explainSuspension(view, access, now);
   if (why !== undefined) throw new ClusterError('permission_denied', why);
 }
 
 /**
- * Returns a list with one text that explains why the access is closed, or an empty list if it is
- * open.
+ * Returns a list with one text that explains why the access is suspended, or an empty list if it is
+ * not.
  */
-export function explainClosure(view: ClusterView, access: LimitedAccess, now: number): readonly string[] {
+export function explainSuspension(view: ClusterView, access: LimitedAccess, now: number): readonly string[] {
   return describeCauses({ view, access, now }, listCauses(view, access.limit, now));
 }
 
-/** Warns a user with full access of the limited accesses that this spec closes. */
-export function warnOfClosingSpec(view: ClusterView, spec: ServiceSpec, now: number): readonly string[] {
+/** Warns a user with full access of the limited accesses that this spec suspends. */
+export function warnOfSuspendingSpec(view: ClusterView, spec: ServiceSpec, now: number): readonly string[] {
   return listLimited(view, now).flatMap((access) =>
     describeCauses({ view, access, now }, judgeSpec(view, access.limit, spec)),
   );
 }
 
-/** Warns a user with full access of the limited accesses that these labels of the cluster close. */
-export function warnOfClosingSettings(view: ClusterView, labels: Labels, now: number): readonly string[] {
+/**
+ * Warns a user with full access of the limited accesses that these labels of the cluster suspend.
+ */
+export function warnOfSuspendingSettings(view: ClusterView, labels: Labels, now: number): readonly string[] {
   return listLimited(view, now).flatMap((access) =>
     describeCauses({ view, access, now }, judgeSettings(view, access.limit, labels)),
   );
