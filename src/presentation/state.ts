@@ -49,7 +49,7 @@ export interface ServiceRow {
   readonly ports: readonly string[];
   readonly canRollBack: boolean;
   readonly stopped?: true;
-  /** The service is a migration whose release was taken back. */
+  /** The service is a migration whose release was rolled back. */
   readonly isSetAside?: true;
   readonly schedule?: ApiSchedule;
   /** The CPU limit of each task, in cores. */

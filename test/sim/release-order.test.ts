@@ -158,7 +158,7 @@ test.each([...modes, ['service that is tried again', {}]])(
 test.each([
   ['a config', { configs: ['sql'] }],
   ['an upload', { volumes: ['./up.sql:/up.sql:ro'] }],
-])('new SQL in %s runs a migration that was taken back, and a new password does not', async (_, sql) => {
+])('new SQL in %s runs a cancelled migration, and a new password does not', async (_, sql) => {
   const { scene, services, top, deploy, run, listStarted, failMigration } = await openShop();
   const write = (name: string, text: string) => writeFileSync(join(scene.shell.dir, name), text);
   Object.assign(top, { configs: { sql: { file: 'up.sql' } }, secrets: { pw: { file: 'pw' } } });

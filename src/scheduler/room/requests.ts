@@ -11,7 +11,7 @@ import type { ClusterView } from '../../model/view.ts';
 import { imaginedTask } from '../../tasks/hypothetical-task.ts';
 import { followedBy } from '../../tasks/neighbours.ts';
 import { slotOutcome } from '../../tasks/outcome.ts';
-import { isSetAside } from '../../tasks/releases/migration.ts';
+import { isCancelled } from '../../tasks/releases/migration.ts';
 import { type Slot, slotKey, tasksInSlot } from '../../tasks/slot.ts';
 import { isKept, isOnNode, isWanted, waitOf } from '../../tasks/task.ts';
 import { getRoom, listOngoingTasks, needsRoom } from './kept.ts';
@@ -48,7 +48,7 @@ export function listRoomRequests(
   slot: Slot,
   known: SpecBonds,
 ): readonly RoomRequest[] {
-  if (isStopped(service) || isBetweenRuns(service) || isSetAside(view, service)) return [];
+  if (isStopped(service) || isBetweenRuns(service) || isCancelled(view, service)) return [];
   const tasks = tasksInSlot(view, service.id, slot).filter(
     (task) => isKept(task) && task.jobIteration === service.jobStatus?.iteration,
   );

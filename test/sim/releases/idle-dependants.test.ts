@@ -19,7 +19,7 @@ async function openAtSecondRelease(migration?: object): Promise<Rig> {
 
 const failingRelease = { migrate: 'bad:3', web: 'web:3', worker: 'worker:3' };
 
-describe('a migration that was taken back does not run again beside a stopped worker', () => {
+describe('a cancelled migration does not run again beside a stopped worker', () => {
   const migrations = { 'without a restart policy': {}, 'as a job': { deploy: { mode: 'replicated-job' } } };
   const cases = Object.keys(migrations).flatMap((kind) => [
     [kind, '--wait'],

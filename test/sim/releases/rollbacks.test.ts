@@ -113,7 +113,7 @@ test.each([
   },
 );
 
-test('a job that was taken back waits while the services stay off its build', async () => {
+test('a cancelled job waits while the services stay off its build', async () => {
   const build = `@sha256:${'2'.repeat(64)}`;
   const rig = await Rig.open({ api: describeServer('api:1'), cleanup: cleanup() });
   await rig.deploy({ api: `bad:2${build}`, cleanup: `once:2${build}` });

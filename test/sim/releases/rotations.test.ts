@@ -163,7 +163,7 @@ describe.each([
     expect(rig.listServing('web')).toEqual(['web:1 first']);
   });
 
-  test.each(['the command', 'its repetition', "the dependant's start"])('is taken back as %s advises', async (by) => {
+  test.each(['the command', 'its repetition', "the dependant's start"])('is rolled back as %s advises', async (by) => {
     let { rig, text } = await openFailed();
     if (by === 'its repetition') ({ text } = await rig.run(updatePassword, 'second'));
     if (by.endsWith('start')) {

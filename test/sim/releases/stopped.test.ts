@@ -50,7 +50,7 @@ describe('stack rollback', () => {
     expect(await start(rig, 'api')).toEqual(['api:1 first']);
   });
 
-  test('takes back the migration of a deploy to a stopped stack', async () => {
+  test('cancels the migration of a deploy to a stopped stack', async () => {
     const rig = await Rig.open(describeShop());
     await rig.run('stack stop shop');
     await rig.deploy({ migrate: 'once:2', api: 'api:2' });
@@ -109,7 +109,7 @@ test.each([
   expect(rig.listServing('web')).toEqual(['web:1']);
 });
 
-test('stack rollback takes back a release that was deployed twice, and whose pause a stop has ended', async () => {
+test('stack rollback rolls back a release that was deployed twice, and whose pause a stop has ended', async () => {
   const rig = await Rig.open(describeShop({}));
   for (const web of ['web:2', 'web:3']) await rig.deploy({ api: 'absent:2', web });
   await rig.run('service stop shop_api');

@@ -82,7 +82,7 @@ function pinAsInStack(spec: ServiceSpec, present: readonly ApiService[]): Servic
   const own = keepingPin(spec, present.find(({ Spec }) => Spec.Name === spec.Name)?.Spec);
   if (own !== undefined) return own;
   const users = present.filter(({ Spec }) => keepingPin(spec, Spec) !== undefined);
-  // A migration keeps the image of a release that was taken back.
+  // A migration keeps the image of a release that was rolled back.
   return keepingPin(spec, (users.find((one) => !isMigration(one, present)) ?? users[0])?.Spec);
 }
 

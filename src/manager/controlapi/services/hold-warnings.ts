@@ -6,7 +6,7 @@ import type { ClusterView } from '../../../model/view.ts';
 import { sameStack } from '../../../tasks/releases/change.ts';
 import { listDownstream, listRequiredMigrations } from '../../../tasks/releases/dependencies.ts';
 import { getHold } from '../../../tasks/releases/hold.ts';
-import { isRetried, isSetAside } from '../../../tasks/releases/migration.ts';
+import { isCancelled, isRetried } from '../../../tasks/releases/migration.ts';
 import { findReleaseWait, isInterrupted } from '../../../tasks/releases/order.ts';
 import { adviseRollback } from '../../../tasks/releases/rollback-advice.ts';
 import type { Transaction } from '../../store/port.ts';
@@ -21,7 +21,7 @@ export function warnOfHolds(before: ClusterView, tx: Transaction, written: reado
   return [...new Set(reached)].flatMap((service) => {
     if (getHold(tx, service) === undefined) return [];
     const earlier = before.get('service', service.id);
-    if (earlier === undefined || isStopped(service) || isSetAside(tx, service)) return [];
+    if (earlier === undefined || isStopped(service) || isCancelled(tx, service)) return [];
     return describeChange(before, earlier, tx, service) ?? [];
   });
 }

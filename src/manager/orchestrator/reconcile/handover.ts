@@ -108,7 +108,7 @@ function decidePair(pair: Pair, context: SlotContext): SlotDecision {
     return stopsAt > now ? wakeBy({ actions: [] }, stopsAt) : { actions: [stop(fresh, context)] };
   }
 
-  // Stop a new task that is outdated while the old task is not: the update was taken back, or only
+  // Stop a new task that is outdated while the old task is not: the update was rolled back, or only
   // the placement has changed since a move began. No update would replace the new task, because the
   // old task meets the spec. A move then begins again.
   const isCurrent = (task: Task) => !isOutdated(task, service, context.nodeOf(task.nodeId));

@@ -136,12 +136,12 @@ function listOvertaken(wanted: readonly Task[], context: RoleContext): readonly 
 function findPair(wanted: readonly Task[], context: RoleContext): Pair | undefined {
   if (wanted.length < 2) return undefined;
   const { service, nodeOf } = context;
-  const isTakenBack = ({ replaces }: Task) => wanted.some((task) => task.id === replaces && isCurrent(task, context));
+  const isReverted = ({ replaces }: Task) => wanted.some((task) => task.id === replaces && isCurrent(task, context));
   const fresh = wanted.findLast(
     (task) =>
       task.handover !== undefined &&
       task.isStandIn !== true &&
-      (isCurrent(task, context) || task.moveBegunAt !== undefined || isTakenBack(task)),
+      (isCurrent(task, context) || task.moveBegunAt !== undefined || isReverted(task)),
   );
   if (fresh === undefined) return undefined;
   const oldTasks = listOldTasks(fresh, wanted);

@@ -483,7 +483,7 @@ describe('failures', () => {
         if (!isBad(task)) dead.add(task.slot);
         return task.status.state === TaskState.running ? TaskState.failed : TaskState.running;
       };
-      // Three of four are begun at once, and all fail: so many there are to take back.
+      // Three of four are begun at once, and all fail: so many there are to roll back.
       const UpdateConfig = { Parallelism: 3, Delay: 10 * ms, Monitor: 500 * ms, FailureAction: 'rollback' };
       await world.spec('web', { ...change('bad', none), UpdateConfig });
       await world.advance(10_000);
@@ -671,7 +671,7 @@ describe('manual rollback', () => {
     expect(images(world)).toEqual(Array(3).fill('nginx:2'));
   });
 
-  test('in the middle of an update takes back what was begun and keeps what was not', async () => {
+  test('in the middle of an update rolls back what was begun and keeps what was not', async () => {
     const world = await worldOf(3, 3, { UpdateConfig: { ...quick, Delay: 10_000 * ms } });
     const [, second, third] = world.tasks('web');
     await world.spec('web', change('nginx:2'));
@@ -975,7 +975,7 @@ test('a task of the old spec that is committed after the change of its service i
   expect(world.running('web').map(({ spec }) => spec.ContainerSpec.Image)).toEqual(['nginx:2']);
 });
 
-describe('an update that fits no node, and is taken back', () => {
+describe('an update that fits no node, and is rolled back', () => {
   async function withStuckUpdate() {
     const world = await worldOf(2, 1);
     const { TaskTemplate } = world.get('web').spec;

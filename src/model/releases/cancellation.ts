@@ -1,10 +1,10 @@
 /**
- * Records that a release with a migration was taken back. A rollback leaves the migration's spec as
- * it is, because running the earlier spec would undo nothing. A migration that has not succeeded
+ * Records that a release with a migration was rolled back. A rollback leaves the migration's spec
+ * as it is, because running the earlier spec would undo nothing. A migration that has not succeeded
  * gets a record of the code that its dependants may run without it. Pure.
  */
 import { isPacked } from '../services/packed-files.ts';
-import type { KeptCode, Service, TakenBack } from '../services/service.ts';
+import type { Cancellation, KeptCode, Service } from '../services/service.ts';
 import type { ContainerSpec, ServiceSpec } from '../spec.ts';
 
 /** Returns a number that rises whenever the migration is asked to run again. */
@@ -13,10 +13,10 @@ export function getRunNumber({ jobStatus, specVersion }: Service): number {
 }
 
 /**
- * Returns the record that the migration was taken back, unless the migration was asked to run again
+ * Returns the record that the migration was cancelled, unless the migration was asked to run again
  * since.
  */
-export function findTakenBack(job: Service): TakenBack | undefined {
+export function findCancellation(job: Service): Cancellation | undefined {
   return job.takenBack?.Run === getRunNumber(job) ? job.takenBack : undefined;
 }
 
@@ -34,11 +34,11 @@ export function describeKeptCode(left: ServiceSpec, kept: ServiceSpec): KeptCode
 }
 
 /**
- * Whether a dependant with this container runs other code than the release that was taken back.
+ * Whether a dependant with this container runs other code than the release that was rolled back.
  * Images tell releases apart. Only a release without a new image is recognized by the settings that
  * it has changed.
  */
-export function staysOffRelease({ Kept }: TakenBack, name: string, container: ContainerSpec): boolean {
+export function staysOffRelease({ Kept }: Cancellation, name: string, container: ContainerSpec): boolean {
   const alike = Kept.filter(({ Image }) => Image === container.Image);
   if (Kept.some(({ HadOtherImage }) => HadOtherImage)) return alike.length > 0;
   const settings = readSettings(container);

@@ -1,8 +1,8 @@
-/** Writes the record that a migration or job was taken back (`model/releases/taken-back.ts`). */
+/** Writes the record that a migration or job was cancelled (`model/releases/cancellation.ts`). */
 import { invalid } from '../../lib/errors.ts';
 import type { Service } from '../../model/objects.ts';
+import { describeKeptCode, findCancellation, getRunNumber, hasChanged } from '../../model/releases/cancellation.ts';
 import { currentRevision, revisionsOf } from '../../model/releases/revisions.ts';
-import { describeKeptCode, findTakenBack, getRunNumber, hasChanged } from '../../model/releases/taken-back.ts';
 import { hasSchedule } from '../../model/services/job.ts';
 import { stackLabel } from '../../model/services/labels.ts';
 import type { ServiceSpec, TaskSpec } from '../../model/spec.ts';
@@ -24,7 +24,7 @@ import type { Draft, Transaction } from '../store/port.ts';
  * Marks the unfinished migrations of the release that `service` leaves for the spec `kept`.
  * `isWholeDeploy` says that this is a step of `stack rollback`.
  */
-export function takeBackMigrations(tx: Transaction, service: Service, kept: ServiceSpec, isWholeDeploy = false): void {
+export function cancelMigrations(tx: Transaction, service: Service, kept: ServiceSpec, isWholeDeploy = false): void {
   const { Labels, TaskTemplate } = service.spec;
   const awaited = migrationsOf(Labels);
   const candidates = new Set([
@@ -42,15 +42,15 @@ export function takeBackMigrations(tx: Transaction, service: Service, kept: Serv
 }
 
 /** Marks a job or migration of a deploy that is rolled back, so that neither version of it runs. */
-export function takeBackJob(tx: Transaction, job: Service): void {
+export function cancelJob(tx: Transaction, job: Service): void {
   if (!isMigration(tx, job) && (!isJob(job) || hasSchedule(job.spec.Labels)))
     throw invalid(`service ${job.spec.Name} does not run once: roll it back instead`);
   if (completionOf(tx, job) !== 'succeeded') recordKeptCode(tx, job, job, job.spec);
 }
 
-/** Keeps a job taken back through an update that does not ask for its run. */
-export function keepTakenBack(before: Service, next: Draft<'service'>): Draft<'service'> {
-  const record = findTakenBack(before);
+/** Keeps a job cancelled through an update that does not ask for its run. */
+export function keepCancellation(before: Service, next: Draft<'service'>): Draft<'service'> {
+  const record = findCancellation(before);
   return record === undefined ? next : { ...next, takenBack: { ...record, Run: getRunNumber({ ...before, ...next }) } };
 }
 
@@ -82,7 +82,7 @@ function findFirstDeploy(tx: Transaction, service: Service, code: TaskSpec): num
 /**
  * Whether this code came with the deploy of the migration `job`, to a service that does not require
  * the migration. Such code starts although the migration has failed, but it belongs to the release
- * that is taken back.
+ * that is cancelled.
  */
 function hasRunAhead(tx: Transaction, job: Service, service: Service, code: TaskSpec): boolean {
   if (job.deployed === undefined || !sameStack(job, service)) return false;
@@ -91,7 +91,7 @@ function hasRunAhead(tx: Transaction, job: Service, service: Service, code: Task
 }
 
 function recordKeptCode(tx: Transaction, job: Service, service: Service, kept: ServiceSpec): void {
-  const known = findTakenBack(job)?.Kept ?? [];
+  const known = findCancellation(job)?.Kept ?? [];
   const others = listDependants(tx, job).filter(({ id }) => id !== service.id);
   const isDependant = migrationsOf(service.spec.Labels).includes(job.spec.Name);
   const added = [...others, ...(isDependant ? [service] : [])].flatMap((dependant) => {
