@@ -6,10 +6,10 @@ import type { Context } from '../../context.ts';
 import { inBatches } from '../deploy/batches.ts';
 import type { StackSource } from '../deploy/plan.ts';
 import type { Entry } from '../deploy/summary.ts';
+import { readHistories } from './concurrent-changes.ts';
 import { readRules } from './context.ts';
 import { isIgnored } from './dockerignore.ts';
 import { listChangedFiles, readCommit } from './git.ts';
-import { readHistories } from './overtaking.ts';
 
 /** Where a build reads its files. All paths are absolute. */
 interface Sources {

@@ -33,7 +33,7 @@ test.each([
   ['has crashed', 'has crashed', 'new'],
 ])('if the old task %s and the new one %s, a later change stops the %s one', (old, fresh, id) => {
   const kept = [makeTask('old', 1, old), { ...makeTask('new', 2, fresh), handover: 'start-first', updateBegunAt: 0 }];
-  expect(assignRoles(kept, { service, nodeOf }).overtaken).toMatchObject([{ id }]);
+  expect(assignRoles(kept, { service, nodeOf }).obsolete).toMatchObject([{ id }]);
 });
 
 test.each([

@@ -27,8 +27,8 @@ export interface Roles {
   readonly old: Task | undefined;
   /** A task that served when its node fell silent, and may be back before `old` serves. */
   readonly standby: Task | undefined;
-  /** The tasks that have to stop, because a later change has overtaken their handover. */
-  readonly overtaken: readonly Task[];
+  /** The tasks that have to stop, because a later change has superseded their handover. */
+  readonly obsolete: readonly Task[];
   readonly isHandover: boolean;
 }
 
@@ -44,8 +44,8 @@ interface RoleContext extends Pick<SlotContext, 'service' | 'nodeOf'> {
 
 /** Gives the tasks of one slot their roles. `tasks`: oldest first. */
 export function assignRoles(tasks: readonly Task[], context: RoleContext): Roles {
-  const overtaken = listOvertaken(tasks.filter(isWanted), context);
-  const wanted = tasks.filter((task) => isWanted(task) && !overtaken.includes(task));
+  const obsolete = listObsolete(tasks.filter(isWanted), context);
+  const wanted = tasks.filter((task) => isWanted(task) && !obsolete.includes(task));
   const pair = findPair(wanted, context);
   if (pair !== undefined) {
     const standby = findStandby(
@@ -53,7 +53,7 @@ export function assignRoles(tasks: readonly Task[], context: RoleContext): Roles
       pair.old,
       context,
     );
-    return { old: pair.old, fresh: pair.fresh, standby, overtaken, isHandover: true };
+    return { old: pair.old, fresh: pair.fresh, standby, obsolete, isHandover: true };
   }
   // Leave out lost tasks, unless they are the newest. A lost task may meet a new placement, and
   // would then win against its waiting successor, which has the old placement.
@@ -62,7 +62,7 @@ export function assignRoles(tasks: readonly Task[], context: RoleContext): Roles
   const outdated = present.filter((task) => !upToDate.includes(task));
   const [fresh, old] = [pickNearest(upToDate, context), pickNearest(outdated, context)];
   const others = wanted.filter((task) => task !== fresh && task !== old);
-  return { old, fresh, standby: findStandby(others, old, context), overtaken, isHandover: false };
+  return { old, fresh, standby: findStandby(others, old, context), obsolete, isHandover: false };
 }
 
 /** Picks the task that is nearest to serving, and the newest among equals. */
@@ -114,11 +114,11 @@ export function mayServeUnseen(task: Task, { nodeOf }: Nodes): boolean {
 }
 
 /**
- * Lists the tasks to stop because a later change has overtaken a start-first update. That is the
+ * Lists the tasks to stop because a later change has superseded a start-first update. That is the
  * update's new task, which has not passed its monitor period. If it alone serves, the old tasks
  * stop instead.
  */
-function listOvertaken(wanted: readonly Task[], context: RoleContext): readonly Task[] {
+function listObsolete(wanted: readonly Task[], context: RoleContext): readonly Task[] {
   const fresh = wanted.findLast((task) => listOldTasks(task, wanted).length > 0);
   if (fresh === undefined || isCurrent(fresh, context)) return [];
   const old = listOldTasks(fresh, wanted);

@@ -32,7 +32,7 @@ export async function readHistories(ctx: Context, stack: string): Promise<Histor
  * Throws if the plan changes a service that somebody has changed since `before`. Calls `plan` only
  * if there is such a service, because a plan looks up every image.
  */
-export async function refuseIfOvertaken(
+export async function refuseConcurrentChange(
   ctx: Context,
   source: StackSource,
   before: Histories,
