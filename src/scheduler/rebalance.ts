@@ -42,10 +42,10 @@ export function whyStays(view: ClusterView, service: Service): string | undefine
     return isRunningOn(task, node) && leavingSince(task) === undefined;
   };
   if (tasks.length !== replicasOf(spec) || !tasks.every(isSteady)) return 'not all its tasks are running in place';
-  return tasks[0] && whyTied(view, tasks[0], spec);
+  return tasks[0] && whyPinned(view, tasks[0], spec);
 }
 
-function whyTied(view: ClusterView, task: Task, { Labels, UpdateConfig }: ServiceSpec): string | undefined {
+function whyPinned(view: ClusterView, task: Task, { Labels, UpdateConfig }: ServiceSpec): string | undefined {
   if (task.spec.Networks?.some(({ Target }) => (view.get('network', Target)?.spec.Name ?? Target) === 'host'))
     return 'it uses the ports of its host';
   const written = (task.spec.ContainerSpec.Mounts ?? []).filter(({ Type, ReadOnly }) => Type !== 'tmpfs' && !ReadOnly);

@@ -55,7 +55,7 @@ export function listClaimedCopies(view: ClusterView, node: Node): readonly Volum
 
 /**
  * Whether the claim is a reservation whose task is gone. Nothing was written under such a claim, so
- * it must not tie a slot to the node on which that task failed.
+ * it must not pin a slot to the node on which that task failed.
  */
 export function hasLapsed(view: ClusterView, node: Node, { state, volume }: Claim): boolean {
   // A recovered store may show a claim as reserved although it was bound later. So no claim lapses

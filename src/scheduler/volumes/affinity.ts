@@ -50,7 +50,7 @@ export interface AffinityResult {
   readonly free: readonly Task[];
 }
 
-/** Places the tasks that their volumes tie to a node. `tasks` share service and spec version. */
+/** Places the tasks that their volumes pin to a node. `tasks` share service and spec version. */
 export function placeByVolumes(tasks: readonly Task[], context: PlacementContext): AffinityResult {
   const template = tasks[0]?.spec;
   if (template === undefined || !(hasNamedVolume(template) || mayWriteToBind(template)))

@@ -341,7 +341,7 @@ describe('a task with its own volume', () => {
     expect(most).toBe(expected);
   });
 
-  test('is not tied to a node that rejected it before there was a folder', async () => {
+  test('is not pinned to a node that rejected it before there was a folder', async () => {
     const world = await worldOf(1);
     world.agent = (task) => (task.nodeId === 'n1' ? TaskState.rejected : obedient(task));
     await world.spec('db', specOf());
