@@ -215,7 +215,7 @@ export class FirstStartWatch {
   }
 
   /**
-   * Notes whether the container's end has cut the first start off. Call it while the volume is
+   * Notes whether the container's end has interrupted the first start. Call it while the volume is
    * still mounted. `wasStopped`: the container got our stop signal.
    */
   async noteExit(exitCode: number, wasStopped: boolean): Promise<void> {
