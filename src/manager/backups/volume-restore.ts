@@ -58,7 +58,7 @@ const listedLimitMs = 30_000;
  */
 const releaseLimitMs = 10_000;
 /**
- * How a restore retries while the node is busy. A cancelled backup keeps the volume locked while
+ * How a restore retries while the node is busy. A cancelled backup keeps the volume in use while
  * the node deletes its local copy.
  */
 const busy = { tries: 20, afterMs: 3_000 };

@@ -66,8 +66,8 @@ function adviseAgainst({ view, access: { limit }, now }: Caller, { grant, stack 
   if (stack === undefined) return undefined;
   const wider = { ...limit, stacks: [...limit.stacks, stack] };
   const known = new Set(listLastingCauses(view, limit).map(({ text }) => text));
-  const closes = listLastingCauses(view, wider).some(({ text }) => !known.has(text));
-  return closes || findCoveredName(view, wider, [stack]) !== undefined
+  const suspends = listLastingCauses(view, wider).some(({ text }) => !known.has(text));
+  return suspends || findCoveredName(view, wider, [stack]) !== undefined
     ? `Use one of its own stacks (${limit.stacks.join(', ')}), or another access`
     : undefined;
 }
