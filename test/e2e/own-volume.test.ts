@@ -58,7 +58,7 @@ test('a task with a bind is rejected where its folder is missing, creates none, 
 test('a service with a volume says that its task waits for it', async () => {
   const create =
     'service create -d --name db --stop-grace-period 0s --update-monitor 1s --mount source=data,target=/data busybox sleep 1d';
-  expect(await warnings(create)).toContain('service db has its own volume');
+  expect(await warnings(create)).toContain('service db is pinned to the node');
   const { node } = await until('db runs', async () => (await running(manager, 'db'))[0]);
   [home, other] = node === 'n2' ? [hosts.host(2), hosts.host(3)] : [hosts.host(3), hosts.host(2)];
   await write('first');

@@ -701,7 +701,7 @@ describe('task move', () => {
 test('a service gets one warning that its task waits for the volume', async () => {
   const world = await worldOf(1);
   const { id, warnings } = await control(world).call('service.create', { spec: specOf() });
-  expect(warnings).toEqual([expect.stringContaining('service db has its own volume')]);
+  expect(warnings).toEqual([expect.stringContaining('service db is pinned to the node')]);
   const version = world.get(id)?.meta.version ?? 0;
   const spec = specOf({ TaskTemplate: db('data', {}, 'db:2') });
   expect(await control(world).call('service.update', { id, version, spec })).toEqual({ warnings: [] });

@@ -105,7 +105,7 @@ test.each([
     expect(await rig.run(rollback)).toEqual({
       code: 0,
       started: [],
-      text: expect.stringContaining('Taking back job shop_cleanup'),
+      text: expect.stringContaining('Cancelling job shop_cleanup'),
     });
     if (line.includes(' start ')) await rig.run('stack stop shop');
     expect(await rig.run(line)).toMatchObject({ code: 0, started });
