@@ -48,14 +48,14 @@ function findAwaited<Copy extends SavedClaim>(
   // A service that was renamed meanwhile is in no record.
   const hasOwnedCopy = findHome(view, consumer, volume)?.claim?.stamp !== undefined;
   const own = lost.find(({ slots }) => slots.includes(consumer.slot)) ?? (hasOwnedCopy ? undefined : lost[0]);
-  return own !== undefined && insistsOn(view, consumer, own) ? own : undefined;
+  return own !== undefined && waitsForFiles(view, consumer, own) ? own : undefined;
 }
 
 /**
  * Whether the consumer waits for these files instead of starting empty. It does unless it and all
  * owners have a failover delay.
  */
-export function insistsOn(
+export function waitsForFiles(
   view: ClusterView,
   consumer: VolumeConsumer,
   claim: Pick<SavedClaim, 'volume' | 'slots'>,

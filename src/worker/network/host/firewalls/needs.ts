@@ -10,7 +10,7 @@ import type { Underlay } from '../../kernel/read.ts';
 import { tunnelLink, tunnelPrefix } from '../../kernel/tunnel-link.ts';
 import { dnsPort, gatewayAddress, ingressLink, linkPrefix } from '../names.ts';
 import { familyOf, hasEncrypted } from '../nftables.ts';
-import { type BaseChain, dropTrail, type Hook, mindsTracking, type Packet, type Ruleset } from './rules.ts';
+import { type BaseChain, dependsOnTracking, dropTrail, type Hook, type Packet, type Ruleset } from './rules.ts';
 
 /** A rule that accepts. */
 export interface Opening {
@@ -217,7 +217,9 @@ export function passesUntracked(rulesets: readonly Ruleset[], needs: readonly Ne
   const packets = needs.flatMap(({ kind, packets: all }) => (kind === 'tunnel' ? all.flat() : []));
   // Without addresses, a packet stands for those of all peers, and for those that leave.
   const kinds = new Map(packets.map(({ source: _, target: __, sourcePort: ___, ...rest }) => [rest.port, rest]));
-  return kinds.size > 0 && ![...kinds.values()].some((packet) => rulesets.some((one) => mindsTracking(one, packet)));
+  return (
+    kinds.size > 0 && ![...kinds.values()].some((packet) => rulesets.some((one) => dependsOnTracking(one, packet)))
+  );
 }
 
 /**

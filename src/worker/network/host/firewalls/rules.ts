@@ -80,7 +80,7 @@ export function dropTrail({ table, chains }: Ruleset, base: BaseChain, packet: P
  * Whether any rule may treat the packet differently once it is untracked. The `ufw-track-` chains
  * do not count, because they only accept what the policy accepts too.
  */
-export function mindsTracking({ chains }: Ruleset, packet: Packet): boolean {
+export function dependsOnTracking({ chains }: Ruleset, packet: Packet): boolean {
   const mayMatch = ({ conditions }: Rule, state: string) =>
     conditions.every((condition) => holds(condition, { ...packet, state }) !== false);
   return [...chains].some(
