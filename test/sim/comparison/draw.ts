@@ -265,12 +265,15 @@ class Drawing {
   /** The command comes while the migration runs, which takes eight seconds. */
   #interruptDeploy(): Action[] {
     const failing = this.#pick(undefined, undefined, 'web', 'worker');
-    const deploy = this.#deploy('-d', (tag) => ({
-      migrate: `slow:${tag}`,
-      ...(failing && { [failing]: `bad:${tag}` }),
-    }));
     const lines = ['stack rollback shop', 'stack restart shop', 'stack stop shop', 'service stop shop_worker'];
     const action = this.#pick(this.#scale(), run(this.#pick(...lines)), { does: 'change the leader' });
+    // A stack's stop reaches the migration after about eight seconds, so chance would decide whether
+    // that one completes. It gets one that takes thirty.
+    const migration = action.line === 'stack stop shop' ? 'long' : 'slow';
+    const deploy = this.#deploy('-d', (tag) => ({
+      migrate: `${migration}:${tag}`,
+      ...(failing && { [failing]: `bad:${tag}` }),
+    }));
     return [...deploy, wait(this.#pick(3, 6)), action, wait(25)];
   }
 
