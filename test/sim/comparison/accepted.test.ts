@@ -130,6 +130,11 @@ describe('an automatic rollback after a deploy that has served in part', () => {
 
   test.each([
     ['leaves each service as it was', failed(3, inPart), 'accepted'],
+    [
+      'may not move another service',
+      failed(3, inPart, { images: { web: 'web:1', worker: 'worker:3' } }),
+      'otherwise,otherwise',
+    ],
     ['has to say so', failed(3, returning), 'otherwise,mix'],
     ['may not keep the failed release', failed(4, inPart), 'otherwise'],
     ['may not leave a task of it', failed(3, inPart, { serving: { worker: 'worker:4 first' } }), 'otherwise'],

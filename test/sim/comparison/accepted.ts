@@ -70,7 +70,12 @@ function isAsBeforeDeploy({ at, kind, subject }: Difference, pair: Pair): boolea
   const step = findRollback(pair, at, subject);
   if (kind !== 'otherwise' || step === undefined) return false;
   const outcome = pair.candidate.outcomes[step];
-  const { told, from } = outcome.rollback;
+  const { told, from: specs } = outcome.rollback;
+  // A service whose earlier update had failed gets the code that it still served.
+  const served = (key: string) => listServing(pair.candidate.outcomes[step - 1] ?? outcome, key);
+  const from = Object.fromEntries(
+    Object.entries(specs).map(([key, image]) => [key, served(key).length === 1 ? served(key)[0] : image]),
+  );
   return (
     told.some((line) => /^Not undone: deploy \d+ has served only in part/.test(line)) &&
     hasRelease(outcome, outcome.rollback, from, false) &&
