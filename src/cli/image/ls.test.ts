@@ -64,7 +64,10 @@ test('a terminal gets one row for each image, with its tag and what runs it, and
     "
   `);
   const { stdout } = await daemon.run(['image', 'ls']);
-  expect(stdout.match(/^shop\/web +latest +\w{12} +n\d /gm)).toHaveLength(7);
+  expect(stdout.match(/^shop\/web +latest +\w{12} +n\d /gm)).toHaveLength(1);
+  expect(stdout.match(/^shop\/web +<none> +\w{12} +n\d /gm)).toHaveLength(6);
   expect(await show('--format', 'table')).toBe(stdout);
   expect(await show('-q')).toBe('aaaaaaaaaaaa\nbbbbbbbbbbbb\ncccccccccccc\n');
+  for (const { kept } of images) Object.assign(kept, { commit: '12345678'.repeat(5) });
+  expect(await show()).toMatch(/IMAGE ID +COMMIT .*\n.* cccccccccccc +12345678 /);
 });

@@ -5,6 +5,7 @@ import { humanDuration } from '../../model/values/duration.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
 import { describeTags, type ImageRow, listImageRows } from '../../presentation/image-rows.ts';
 import { copiesText, originText } from '../../presentation/images.ts';
+import { shortenCommit } from '../../presentation/update-text.ts';
 import type { Context } from '../context.ts';
 import { collectFilter, formatHelp } from '../options.ts';
 import { getWidth } from '../output/screen.ts';
@@ -47,6 +48,7 @@ async function printMerged(ctx: Context, images: readonly ImageOnNode[]): Promis
     column('REPOSITORY', ({ repository }) => repository),
     column('TAG', describeTags),
     column('IMAGE ID', idOf),
+    ...(images.some(describeCommit) ? [column('COMMIT', ({ first }) => describeCommit(first))] : []),
     column('RUN BY', ({ runBy }) => runBy.map(({ name }) => name).join(', ')),
     column('PULLED', ({ first }) => describeArrival(first, ctx.clock.now())),
     column('SIZE', ({ sizeBytes }) => humanSize(sizeBytes)),
@@ -56,6 +58,10 @@ async function printMerged(ctx: Context, images: readonly ImageOnNode[]): Promis
     column('NEEDED BY', ({ neededBy }) => neededBy.join(', ')),
   ];
   printList(ctx, merged, listImageRows(images, tasks, services), { spare: ['ORIGIN', 'NEEDED BY', 'PULLED', 'NODES'] });
+}
+
+function describeCommit({ kept }: ImageOnNode): string {
+  return kept?.commit === undefined ? '' : shortenCommit(kept.commit);
 }
 
 function describeArrival({ storedAt, usedAt, nodeId }: ImageOnNode, now: number): string {
@@ -73,7 +79,7 @@ function columns(now: number): Column<ImageOnNode>[] {
   });
   return [
     column('Repository', 'REPOSITORY', ({ name }) => shownImageName(name).repository),
-    column('Tag', 'TAG', ({ name }) => shownImageName(name).tag ?? '<none>'),
+    column('Tag', 'TAG', ({ name, hasLostTag }) => (!hasLostTag && shownImageName(name).tag) || '<none>'),
     column('ID', 'IMAGE ID', idOf),
     column('Node', 'NODE', ({ hostname }) => hostname),
     column('Pulled', 'PULLED', (image) => describeArrival(image, now)),
@@ -81,6 +87,7 @@ function columns(now: number): Column<ImageOnNode>[] {
     column('Origin', 'ORIGIN', originText),
     column('Copies', 'COPIES', copiesText),
     column('NeededBy', 'NEEDED BY', ({ neededBy }) => neededBy.join(', ')),
+    column('Commit', 'COMMIT', describeCommit, false),
     column('Digest', 'DIGEST', ({ digest }) => digest, false),
   ];
 }

@@ -6,6 +6,7 @@ import { capitalize, printableLines } from '../../lib/text.ts';
 import { isServer } from '../../model/routes/routing.ts';
 import { isJobSpec } from '../../model/services/job.ts';
 import { imageWithoutDigest } from '../../model/values/image-reference.ts';
+import { leadWithCause } from '../../presentation/exit-text.ts';
 import { portText } from '../../presentation/ports.ts';
 import { displayName, taskName } from '../../tasks/name.ts';
 import { isOnNode } from '../../tasks/task.ts';
@@ -13,6 +14,7 @@ import type { Context } from '../context.ts';
 import { readTask } from '../read-task.ts';
 import { listNodesOf } from '../service/wait/read-services.ts';
 import { outputLines } from './explain.ts';
+import { getWidth } from './screen.ts';
 import { type Column, printList } from './table.ts';
 import { naturally, shortId } from './text.ts';
 import { ago } from './time.ts';
@@ -148,6 +150,13 @@ function columns(ctx: Context, options: TaskListOptions): Column<Row>[] {
     shown: true,
     value,
   });
+  // Scripts get Docker's text.
+  const isForPeople = options.trunc && options.format === undefined && getWidth(ctx.stdout) !== undefined;
+  const readError = ({
+    task: {
+      Status: { Err = '' },
+    },
+  }: Row): string => (isForPeople ? leadWithCause(Err) : Err);
   return [
     column('ID', 'ID', ({ task }) => (options.trunc ? shortId(task.ID) : task.ID)),
     column('Name', 'NAME', (row) => taskLabel(row, options)),
@@ -162,8 +171,8 @@ function columns(ctx: Context, options: TaskListOptions): Column<Row>[] {
       narrow: ({ isUnknown }) => (isUnknown ? 'Unknown' : undefined),
     },
     {
-      ...column('Error', 'ERROR', ({ task }) => errorText(task, options)),
-      uncut: ({ task }) => errorText(task, { ...options, trunc: false }),
+      ...column('Error', 'ERROR', (row) => errorText(readError(row), options)),
+      uncut: (row) => errorText(readError(row), { ...options, trunc: false }),
     },
     column('Ports', 'PORTS', ({ task }) => (task.Status.PortStatus?.Ports ?? []).map(portText).join(',')),
   ];
@@ -179,8 +188,7 @@ function imageText(task: ApiTask, options: TaskListOptions): string {
   return options.trunc ? imageWithoutDigest(image) : image;
 }
 
-function errorText(task: ApiTask, options: TaskListOptions): string {
-  const error = task.Status.Err ?? '';
+function errorText(error: string, options: TaskListOptions): string {
   if (error === '') return '';
   const quoted = [...error];
   const cut = options.trunc && quoted.length > errorWidth ? `${quoted.slice(0, errorWidth - 1).join('')}…` : error;

@@ -2,6 +2,7 @@
 
 import { groupBy } from '../../lib/group-by.ts';
 import type { ClusterUsage, UsageRates } from '../../model/messages/usage.ts';
+import { leadWithCause } from '../../presentation/exit-text.ts';
 import { binarySize, fullText, gaugesOf, optionalPercent, percent } from '../../presentation/figures.ts';
 import {
   type Level,
@@ -116,7 +117,7 @@ function tasks({ state, usage, now }: Data, subject: Subject): Table {
   const rows = [...sortedByName(own.filter((task) => !hasEnded(task))), ...ended].map((task): Row => {
     const { id, name } = task;
     const node = state.nodes.get(task.nodeId);
-    const details = [node?.name ?? '', ago(new Date(task.since).toJSON(), now), task.error];
+    const details = [node?.name ?? '', ago(new Date(task.since).toJSON(), now), leadWithCause(task.error)];
     const rates = hasEnded(task) ? undefined : usage?.tasks[id];
     return { kind: 'task', id, name, ...taskStatus(task, state), rates, cpuLimit: task.cpuLimit, details };
   });

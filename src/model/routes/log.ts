@@ -71,6 +71,8 @@ export function getReadLimitMs(query: RouteLogQuery): number {
 export function matchesQuery(request: LoggedRequest, query: RouteLogQuery): boolean {
   const { host, status = '', since = 0, until = Infinity, slowerThanMs = -1 } = query;
   if (request.at < since || request.at >= until || request.durationMs <= slowerThanMs) return false;
+  // A WebSocket lasts for as long as it is open, which does not make it slow.
+  if (slowerThanMs >= 0 && request.status === 101 && status === '') return false;
   const isOfHost = [undefined, request.host, request.host.replace(/^[^.]+/, '*')].includes(host);
   return isOfHost && String(request.status).startsWith(status.replace('xx', ''));
 }
