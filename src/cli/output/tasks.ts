@@ -73,11 +73,7 @@ export async function printTasks(
   });
   if (options.format !== undefined) return;
   if (!options.trunc) await printFailures(ctx, rows, referents);
-  const shown = new Set(tasks.map(({ ServiceID }) => ServiceID));
-  printProblems(
-    ctx,
-    referents.services.filter(({ ID }) => shown.has(ID)),
-  );
+  printProblems(ctx, (known ?? referents).services);
 }
 
 /**

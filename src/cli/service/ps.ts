@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
-import type { ApiNode, ApiService, Client, Filters } from '../../client/index.ts';
+import type { ApiService, Client, Filters } from '../../client/index.ts';
 import type { Context } from '../context.ts';
 import { resolveNode } from '../node/self.ts';
 import { collectFilter, formatHelp } from '../options.ts';
 import { printRuns } from '../output/runs.ts';
-import { nodeName, printTasks, type TaskListOptions } from '../output/tasks.ts';
+import { printTasks, type TaskListOptions } from '../output/tasks.ts';
 import { nameHint } from './name-hint.ts';
 
 interface Options extends TaskListOptions {
@@ -33,30 +33,10 @@ async function listTasks(ctx: Context, names: readonly string[], options: Option
     await printTasks(ctx, tasks, { ...options, fullIds: true }, { services, nodes });
     if (options.quiet !== true && options.format === undefined) {
       for (const one of services) printRuns(ctx, one, tasks);
-      printProblems(ctx, services, nodes);
     }
   }
   for (const name of missing) ctx.stderr.write(`no such service: ${name}${await nameHint(client, name)}\n`);
   if (missing.length > 0) ctx.fail(1);
-}
-
-/**
- * Prints the problems of a service that none of its tasks shows, such as a published port that
- * another program has.
- */
-function printProblems(ctx: Context, services: readonly ApiService[], nodes: readonly ApiNode[]): void {
-  const ids = services.map(({ ID }) => ID);
-  const networks = services.flatMap(({ Spec }) => (Spec.TaskTemplate.Networks ?? []).map(({ Target }) => Target));
-  for (const { Spec, TsCluster } of services) {
-    const error = TsCluster?.EndpointError ?? '';
-    if (error !== '') ctx.stderr.write(`WARNING: service ${Spec.Name}: ${error}\n`);
-  }
-  for (const node of nodes) {
-    for (const { ServiceID = '', NetworkID = '', Message } of node.TsCluster?.NetworkProblems ?? []) {
-      const concerns = ServiceID === '' ? networks.includes(NetworkID) : ids.includes(ServiceID);
-      if (concerns) ctx.stderr.write(`WARNING: node ${nodeName(node)}: ${Message}\n`);
-    }
-  }
 }
 
 /**
