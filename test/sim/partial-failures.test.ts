@@ -38,7 +38,7 @@ describe('answers with 5xx', () => {
       const host = scene.host(name);
       let counts = answerCounts(() => 0);
       host.routeAnswers = async () => {
-        const [good = 0, errors = 0] = proxies.traffic[at] ?? [];
+        const [good, errors] = proxies.traffic[at] ?? [0, 0];
         const added = scene.nodesOf('web').length > 0 ? { '2xx': good, '5xx': errors } : { '5xx': good + errors };
         counts = answerCounts((status) => counts[status] + (added[status] ?? 0));
         return { 'a.test': counts };
