@@ -34,7 +34,6 @@ const views = [
   'service explain shop_db',
   'stack history shop',
   'node ls',
-  'volume ls',
   'route ls',
   'info',
 ];

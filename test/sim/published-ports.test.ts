@@ -59,12 +59,12 @@ test('a waiting command ends with a warning and exit code 0, and a quiet one say
   const create = (flags: string) => scene.shell.run(`service create --no-resolve-image ${flags} good`);
   const wrong = await create('--name web -p 8085:3000');
   expect(wrong.code).toBe(0);
-  expect(wrong.stderr.trimEnd().split('\n').at(-1)).toContain(`ADVICE: service web ${wrongPort}`);
+  expect(wrong.stderr.trimEnd().split('\n').at(-1)).toContain(`WARNING: service web ${wrongPort}`);
   expect(await scene.sh('service scale web=2')).toContain(wrongPort);
   expect(await create('--name quiet -q -p 8086:3000')).toMatchObject({ code: 0, stderr: '' });
   expect(await create('--name right -p 8087:80')).toMatchObject({
     code: 0,
-    stderr: expect.not.stringContaining('ADVICE'),
+    stderr: expect.not.stringContaining('WARNING'),
   });
 });
 
@@ -77,7 +77,7 @@ test('a deploy names the wrong port of a working service before the failure of a
   const file = JSON.stringify({ services });
   const { code, stderr } = await scene.shell.run('stack deploy --resolve-image never --wait -c - shop', file);
   expect(code).toBe(1);
-  expect(stderr).toMatch(/ADVICE: service shop_web accepts no connection.*shop_job: Error/s);
+  expect(stderr).toMatch(/WARNING: service shop_web accepts no connection.*shop_job: Error/s);
 });
 
 test('a node that has just died costs only the advice on its own tasks', async () => {
