@@ -43,8 +43,8 @@ function printRenewals(ctx: Context, accesses: readonly ApiAccess[]): void {
 }
 
 /**
- * Defines the columns of `access ls`. Only people see the state `suspended`: a script may remove every
- * access that is not `valid`, so scripts get the separate field `Closed`.
+ * Defines the columns of `access ls`. Only people see the state `suspended`: a script may remove
+ * every access that is not `valid`, so scripts get the separate field `Closed`.
  */
 function columns(now: number, isForPeople: boolean): Column<ApiAccess>[] {
   const column = (field: string, value: (access: ApiAccess) => string) => ({
