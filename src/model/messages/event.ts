@@ -16,8 +16,11 @@ export interface ClusterEvent {
   readonly attributes: Readonly<Record<string, string>>;
 }
 
-/** A user's action in a container. It changes no object, so its entry has to describe it. */
-export type AuditRecord = Pick<ClusterEvent, 'action' | 'id' | 'attributes'>;
+/** A user's action that changes no object, so that its entry has to describe it. */
+export interface AuditRecord extends Pick<ClusterEvent, 'action' | 'id' | 'attributes'> {
+  /** Absent: the action is in a container. */
+  readonly type?: 'volume';
+}
 
 /** Why an entry of the log was written. The origin has no effect on the state. */
 export interface Origin {
