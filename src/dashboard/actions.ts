@@ -10,15 +10,15 @@ import { ClusterError, invalid } from '../lib/errors.ts';
 import { asSentence, plural, quote } from '../lib/text.ts';
 import { describeSkipped, moveText } from '../model/cluster/rebalancing.ts';
 import { replicasOf } from '../model/defaults.ts';
-import { sameService, sameSpec } from '../model/equal.ts';
-import { findPrevious, followSkip } from '../model/releases/rollback.ts';
-import { describeSkip } from '../model/releases/update.ts';
+import { sameService } from '../model/equal.ts';
+import { withRestart } from '../model/releases/update.ts';
 import { whatDecides } from '../model/schedules/autoscale.ts';
 import type { ValueOptions } from '../model/services/change-text.ts';
 import { stackLabel } from '../model/services/labels.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { describeUpdate } from './plan-text.ts';
 import type { Plan } from './protocol.ts';
+import { chooseRollback, type Return } from './rollback.ts';
 
 export interface Action extends Plan {
   /** Makes the change. Errors: `conflict` when the object has changed since the preview. */
@@ -39,7 +39,7 @@ interface Request extends ValueOptions {
  */
 export function prepareAction(client: Client, request: Request): Promise<Action> {
   const { kind, id, value } = request;
-  if (kind === 'drain' || kind === 'activate') return nodeAction(client, request);
+  if (kind === 'drain' || kind === 'activate') return repeatable('node', () => nodeAction(client, request));
   if (kind === 'run') return repeatable('job', () => run(client, id));
   if (kind === 'rebalance') return repeatable('cluster', () => rebalance(client));
   if (kind === 'move') return repeatable('volume', () => move(client, id, value));
@@ -119,40 +119,21 @@ async function move(client: Client, volume: string, node: string): Promise<Actio
   return { effects: [`${asSentence(Message)}.`], warnings: [], apply: () => client.volumes.move(volume, { node }) };
 }
 
-/**
- * Returns the spec of an earlier revision. As in `service rollback --to`, the number of replicas
- * stays.
- */
-async function earlierSpec(client: Client, { ID, Spec }: ApiService, number: number): Promise<ServiceSpec> {
-  const found = (await client.services.history(ID)).find(({ Revision }) => Revision === number);
-  if (found === undefined) throw invalid(`Service ${Spec.Name} keeps no revision ${number}.`);
-  return { ...found.Spec, Mode: Spec.Mode };
-}
-
-/**
- * Returns the spec that a rollback to the previous spec installs. If the rollback skips the
- * previous revision, this adds a notice.
- */
-async function skipUnserved(
-  client: Client,
-  service: ApiService,
-  asked: ServiceSpec,
-  notices: string[],
-): Promise<ServiceSpec> {
+/** Finds the revision that a request returns to. Undefined: the request is no rollback. */
+async function findReturn(client: Client, service: ApiService, { kind, value }: Request): Promise<Return | undefined> {
+  if (kind !== 'rollback' && kind !== 'revision') return undefined;
   const history = await client.services.history(service.ID);
-  const previous = findPrevious(history, service);
-  if (previous?.SkipsTo === undefined) return asked;
-  notices.push(`${asked.Name} ${describeSkip({ over: [previous.Revision], to: previous.SkipsTo })}.`);
-  return { ...followSkip(history, previous).Spec, Mode: asked.Mode };
+  if (kind === 'rollback') return chooseRollback(history, service);
+  const found = history.find(({ Revision }) => Revision === Number(value));
+  if (found === undefined) throw invalid(`Service ${service.Spec.Name} keeps no revision ${Number(value)}.`);
+  return { revision: found.Revision, spec: { ...found.Spec, Mode: service.Spec.Mode } };
 }
 
 async function serviceAction(client: Client, request: Request): Promise<Action> {
-  const service = await client.services.inspect(request.id);
-  const rollback = request.kind === 'rollback';
-  const notices: string[] = [];
-  const to = request.kind === 'revision' ? Number(request.value) : undefined;
-  const asked = to === undefined ? changedSpec(service, request) : await earlierSpec(client, service, to);
-  const changed = rollback ? await skipUnserved(client, service, asked, notices) : asked;
+  const service = await client.services.inspect(request.id, { status: true });
+  const back = await findReturn(client, service, request);
+  const notices = back?.notice === undefined ? [] : [back.notice];
+  const changed = back?.spec ?? changedSpec(service.Spec, request);
   const { Image: image } = changed.TaskTemplate.ContainerSpec;
   const lookup = request.kind === 'image' && !image.includes('@') && (await lookUpImage(client, { image, service }));
   const spec = lookup ? pinImage(changed, lookup, (text) => notices.push(text)) : changed;
@@ -160,26 +141,29 @@ async function serviceAction(client: Client, request: Request): Promise<Action> 
   const update = {
     from: service.Spec,
     to: spec,
-    rollback: rollback || to !== undefined,
+    rollback: back !== undefined,
     showValues: request.showValues,
     keepsVolume: Boolean(service.TsCluster?.KeptVolumes?.length),
+    wait: service.ServiceStatus?.Held?.Message,
   };
   const { effects, warnings } = describeUpdate(Forecast, { ...update, networks: await networkNames(client) });
   return {
-    effects,
+    effects: back === undefined ? effects : [`Returns to revision ${back.revision}.`, ...effects],
     warnings: [...warnings, ...notices, ...(Warnings ?? [])],
     async apply() {
       // The version also grows with the progress of an update, so the specs are compared.
       const now = await client.services.inspect(service.ID);
-      const hasSameTarget = !rollback || sameService(changedSpec(now, request), asked);
+      const rollback = back?.isPrevious === true;
+      const hasSameTarget = !rollback || sameService(now.PreviousSpec ?? now.Spec, service.PreviousSpec ?? now.Spec);
       if (!sameService(now.Spec, service.Spec) || !hasSameTarget) throw changedSince('service');
-      if (to !== undefined) await client.services.rollback(service.ID, { version: now.Version.Index, to });
-      else await client.services.update(service.ID, spec, { version: now.Version.Index, rollback });
+      const version = now.Version.Index;
+      if (back === undefined || rollback) await client.services.update(service.ID, spec, { version, rollback });
+      else await client.services.rollback(service.ID, { version, to: back.revision });
     },
   };
 }
 
-function changedSpec({ Spec, PreviousSpec }: ApiService, { kind, value }: Request): ServiceSpec {
+function changedSpec(Spec: ServiceSpec, { kind, value }: Request): ServiceSpec {
   const task = Spec.TaskTemplate;
   const decider = whatDecides(Spec);
   switch (kind) {
@@ -188,15 +172,13 @@ function changedSpec({ Spec, PreviousSpec }: ApiService, { kind, value }: Reques
       if (!/^\d{1,9}$/.test(value)) throw invalid('Replicas must be a whole number of 0 or more.');
       return { ...Spec, Mode: { Replicated: { Replicas: Number(value) } } };
     case 'restart':
-      return { ...Spec, TaskTemplate: { ...task, ForceUpdate: (task.ForceUpdate ?? 0) + 1 } };
+      return withRestart(Spec);
     case 'image':
+      if (value === '') throw invalid('Enter the name of an image, such as nginx:1.27.');
       return {
         ...Spec,
         TaskTemplate: { ...task, ContainerSpec: { ...task.ContainerSpec, Image: withDefaultTag(value) } },
       };
-    case 'rollback':
-      if (PreviousSpec === undefined) throw invalid(`Service ${Spec.Name} has no previous spec.`);
-      return PreviousSpec;
     default:
       throw invalid(`There is no action ${quote(kind)}.`);
   }
@@ -211,7 +193,6 @@ async function nodeAction(client: Client, { kind, id }: Request): Promise<Action
     warnings: Warnings,
     async apply() {
       const now = await client.nodes.inspect(node.ID);
-      if (!sameSpec(now.Spec, node.Spec)) throw changedSince('node');
       await client.nodes.update(node.ID, now.Version.Index, { ...now.Spec, Availability });
     },
   };

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { anonymousLabel } from '../model/volumes/volume.ts';
-import { listedNames, lists } from './lists.ts';
+import { describeMoves, listedNames, lists } from './lists.ts';
 
 test('an anonymous volume offers no move, and a move is no warning', async () => {
   const data = { Name: 'data', Driver: 'local', Labels: {}, Status: { Nodes: [{ Node: 'n1', Size: 1 }] } };
@@ -20,6 +20,23 @@ test('a volume on a node that is down is marked, has no user and offers no move'
   const list = async () => ({ Volumes: [{ Name: 'data', Driver: 'local', Status: { Nodes } }] });
   expect((await lists.volumes({ volumes: { list } }, { now: 0 })).rows).toMatchObject([
     { canMove: false, cells: { Node: { text: 'n1', level: 'critical' }, 'Used by': '(node is down)' } },
+  ]);
+});
+
+test.each([
+  ['that each replica has for itself', [['web.1'], ['web.2']], [false, false]],
+  ['with one copy in use', [[], ['web.2']], [false, true]],
+])('a volume %s offers a move only where the leader accepts one', async (_, users, canMove) => {
+  const Nodes = users.map((UsedBy, at) => ({ Node: `n${at + 1}`, UsedBy }));
+  const list = async () => ({ Volumes: [{ Name: 'cache', Driver: 'local', Status: { Nodes } }] });
+  expect((await lists.volumes({ volumes: { list } }, { now: 0 })).rows.map((row) => row.canMove)).toEqual(canMove);
+});
+
+test('the warning of a failed move goes with the next move of its volume', () => {
+  const move = (name: string, Phase: string) => ({ Volumes: [name], Phase, Message: `${name} ${Phase}` });
+  expect(describeMoves([move('a', 'failed'), move('b', 'failed'), move('a', 'done'), move('c', 'copying')])).toEqual([
+    { level: 'warning', text: 'b failed' },
+    { level: 'busy', text: 'c copying' },
   ]);
 });
 

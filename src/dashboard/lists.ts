@@ -10,6 +10,7 @@ import type { ApiVolumeOnNode } from '../model/messages/api-types.ts';
 import type { ApiRoute } from '../model/messages/routes.ts';
 import { routesOf } from '../model/routes/routing.ts';
 import type { ServiceSpec } from '../model/spec.ts';
+import { hasEnded, type MoveDocument } from '../model/volumes/move.ts';
 import { anonymousLabel } from '../model/volumes/volume.ts';
 import type { Level, Status } from '../presentation/health.ts';
 import { describeTags, listImageRows } from '../presentation/image-rows.ts';
@@ -55,7 +56,7 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
         name: Name,
         canMove:
           copy !== undefined &&
-          !copy.Mark &&
+          copy === findMoveSource(status?.Nodes ?? []) &&
           !isOutOfReach(copy) &&
           Driver === 'local' &&
           Object.keys(Options ?? {}).length === 0 &&
@@ -138,6 +139,30 @@ function rateTasks({ RunningTasks, AcceptingTasks = RunningTasks, DesiredTasks }
  */
 function describeVersion(digest: string, commit: string | undefined): string {
   return commit === undefined ? shortenDigest(digest) : `commit ${shortenCommit(commit)}`;
+}
+
+/**
+ * Finds the copy that a move would take, as the leader does. Undefined: several nodes each have
+ * their own files under the name.
+ */
+function findMoveSource(copies: readonly ApiVolumeOnNode[]): ApiVolumeOnNode | undefined {
+  const current = copies.filter(({ Mark }) => Mark === undefined);
+  const claimed = current.filter(({ Claim }) => Claim !== undefined);
+  const candidates = claimed.length > 0 ? claimed : current;
+  const [source, other] = candidates.length === 1 ? candidates : candidates.filter(({ UsedBy }) => UsedBy.length > 0);
+  return other === undefined ? source : undefined;
+}
+
+/**
+ * Describes the moves that are under way, and those that have failed and were not tried again.
+ * `moves` come oldest first.
+ */
+export function describeMoves(moves: readonly MoveDocument[]): Status[] {
+  return moves.flatMap(({ Phase, Message, Volumes }, at): Status | [] => {
+    if (!hasEnded(Phase)) return { level: 'busy', text: Message };
+    const isRepeated = moves.slice(at + 1).some((later) => later.Volumes.some((name) => Volumes.includes(name)));
+    return Phase === 'failed' && !isRepeated ? { level: 'warning', text: Message } : [];
+  });
 }
 
 function isOutOfReach({ NodeDown, Claim }: ApiVolumeOnNode): boolean {

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { withRestart } from '../model/releases/update.ts';
 import { apiService } from '../presentation/testing/source.ts';
 import { describeUpdate } from './plan-text.ts';
 
@@ -40,4 +41,14 @@ test('scaling does not claim the work of an unfinished update', () => {
     'Starts 1 new task.',
     'An earlier update has yet to replace 2 tasks.',
   ]);
+});
+
+test('a restart behind a failed migration says that it waits, and a rollback does not', () => {
+  const forecast = { ...nothing, Created: [on('web.1', 'n1'), on('web.2', 'n1')], Replaced: 2 };
+  const update = { from: web(2), to: withRestart(web(2)), wait: 'the migration has failed' };
+  expect(describeUpdate(forecast, { ...update, rollback: false })).toEqual({
+    effects: ['Replaces no task yet: the update of 2 tasks waits.'],
+    warnings: ['The new tasks of web wait: the migration has failed.'],
+  });
+  expect(describeUpdate(forecast, { ...update, rollback: true }).effects[0]).toMatch(/^Replaces 2 tasks/);
 });

@@ -24,6 +24,8 @@ interface Update extends Change {
   readonly rollback: boolean;
   /** The service keeps an anonymous volume, and so stops first. */
   readonly keepsVolume?: boolean;
+  /** What the service's new tasks wait for, such as a migration that has failed. */
+  readonly wait?: string | undefined;
 }
 
 export function describeUpdate(forecast: Forecast, update: Update): Plan {
@@ -35,26 +37,33 @@ export function describeUpdate(forecast: Forecast, update: Update): Plan {
   const config: EffectiveUpdateConfig = update.keepsVolume ? { ...ofSpec, order: 'stop-first' } : ofSpec;
   const onlyScales = !rollback && replicasOf(from) !== replicasOf(to);
   const hosts = hostsOf(forecast);
+  const wait = rollback || Replaced === 0 ? undefined : update.wait;
+  const replaces = Replaced > 0 && !onlyScales && wait === undefined;
   return {
     effects: sentences(
       ...changesOf(update),
       added > 0 && `Starts ${plural(added, 'new task')}${Replaced === 0 && hosts !== '' ? ` on ${hosts}` : ''}.`,
       Removed > 0 && `Stops ${plural(Removed, 'task')}.`,
-      ...(Replaced > 0 && !onlyScales ? pace(Replaced, config) : []),
+      ...(replaces ? pace(Replaced, config) : []),
+      wait !== undefined && !onlyScales && `Replaces no task yet: the update of ${plural(Replaced, 'task')} waits.`,
       Replaced > 0 && onlyScales && `An earlier update has yet to replace ${plural(Replaced, 'task')}.`,
       Kept > 0 && `Leaves ${plural(Kept, 'task')} untouched.`,
       added + Removed + Replaced + Kept === 0 && 'No task starts or stops.',
     ),
     warnings: sentences(
       unplaced(forecast),
-      stopsAll(config, forecast) && !onlyScales && `${to.Name} will be unavailable until a new task has started.`,
+      wait !== undefined && `The new tasks of ${to.Name} wait: ${wait}.`,
+      stopsAll(config, forecast) && replaces && `${to.Name} will be unavailable until a new task has started.`,
       Removed > 0 && Kept + Created.length === 0 && `${to.Name} will have no tasks.`,
     ),
   };
 }
 
+/** Lists the changed settings. The counter behind a restart is no setting. */
 export function changesOf({ from, to, networks, showValues }: Change): string[] {
-  return diffSpecs(from, to, networks).map((change) => showChange(change, { showValues }).Text);
+  return diffSpecs(from, to, networks)
+    .filter(({ Field }) => Field !== 'forced restarts')
+    .map((change) => showChange(change, { showValues }).Text);
 }
 
 function pace(replaced: number, config: EffectiveUpdateConfig): string[] {

@@ -16,9 +16,13 @@ test('a quotation is one short line', () => {
 });
 
 test('a sentence gets a capital, but a name, an image or a URL at its start does not', () => {
-  expect(['node n1 is down', 'failed: no space'].map(asSentence)).toEqual(['Node n1 is down', 'Failed: no space']);
+  expect(['node n1 is down', 'failed: no space'].map((text) => asSentence(text, 'no'))).toEqual([
+    'Node n1 is down',
+    'Failed: no space',
+  ]);
   for (const text of ['app_db.1 waits', 'nginx:1.27 is missing', 'http://a.localhost is down'])
     expect(asSentence(text)).toBe(text);
+  expect(asSentence('ledger is stopped', 'ledger')).toBe('ledger is stopped');
 });
 
 test('a size takes the next unit at each power of its base', () => {

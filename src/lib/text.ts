@@ -17,8 +17,12 @@ export function printableText(text: string): string {
   return text.replaceAll('\r\n', '\n').replace(unprintable, (mark) => ('\t\n'.includes(mark) ? mark : printable(mark)));
 }
 
-/** Capitalizes the text, unless it begins with a URL or a name such as `app_db.1`. */
-export function asSentence(text: string): string {
+/**
+ * Capitalizes the text, unless it begins with a URL or a name such as `app_db.1`. A plain word is
+ * kept only if it is `name`.
+ */
+export function asSentence(text: string, name?: string): string {
+  if (/^[a-z]+/.exec(text)?.[0] === name) return text;
   return text.replace(/^[a-z](?=[a-z]*[,:]?\s)/, (first) => first.toUpperCase());
 }
 

@@ -38,6 +38,6 @@ export function putOutagesFirst(problems: readonly Problem[]): readonly Problem[
   return problems.toSorted((one, other) => Number(isOutage(other)) - Number(isOutage(one)));
 }
 
-export function isRemedyOf({ remedy }: Problem, { steps }: Way): boolean {
+function isRemedyOf({ remedy }: Problem, { steps }: Way): boolean {
   return steps.length > 0 && steps.map(stepText).join() === remedy.map(stepText).join();
 }

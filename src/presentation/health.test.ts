@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { countStackTasks, nodeStatus, taskStatus } from './health.ts';
+import { countStackTasks, health, nodeStatus, serviceStatus, taskStatus } from './health.ts';
+import { emptyState } from './state.ts';
 
 test.each([
   ['n1', 'Draining'],
@@ -29,4 +30,18 @@ test.each([
   const web = { mode: 'replicated', running: 6, desired: 6, done: 6 };
   const migration = { mode: 'replicated', running: 0, desired: 1, done: 0, ...change };
   expect(countStackTasks([web, migration])).toEqual({ running: 6, desired });
+});
+
+function advised(code: string, done: number) {
+  const problems = [{ code, level: 'advice', subject: { name: 'db' } }];
+  return { name: 'db', mode: 'replicated', running: done, done, desired: 1, problems };
+}
+
+test('not all is well while a service runs without its data', () => {
+  const state = { ...emptyState, loaded: true, services: new Map([['db', advised('started-empty', 1)]]) };
+  expect(health(state)).toEqual({ level: 'warning', text: 'Service db runs without its earlier data.' });
+});
+
+test('a command that keeps exiting with 0 is not starting', () => {
+  expect(serviceStatus(advised('keeps-ending', 0))).toEqual({ level: 'idle', text: 'Keeps ending' });
 });

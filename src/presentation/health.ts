@@ -52,6 +52,8 @@ export function serviceStatus(service: ServiceRow): Status {
   if (update?.state === 'updating')
     return { level: 'busy', text: updated === undefined ? 'Updating' : `Updating ${updated}/${desired}` };
   if (update?.state === 'rollback_started') return { level: 'busy', text: 'Rolling back' };
+  if (done < desired && problems.some(({ code }) => code === 'keeps-ending'))
+    return { level: 'idle', text: 'Keeps ending' };
   if (done < desired) return { level: 'busy', text: 'Starting' };
   return { level: 'ok', text: update?.state === 'rollback_completed' ? 'Rolled back' : 'Running' };
 }
@@ -122,9 +124,14 @@ export function health(state: ClusterState, { withAdvice = true } = {}): Status 
   const problems = allProblems(state);
   const [worst, ...others] = problems.filter(isFault);
   if (worst !== undefined) {
-    const text = others.length === 0 ? asSentence(worst.text) : `${others.length + 1} problems: ${worst.text}`;
+    const text =
+      others.length === 0 ? asSentence(worst.text, worst.subject.name) : `${others.length + 1} problems: ${worst.text}`;
     return { ...problemStatus(worst), text };
   }
+  // An empty start is only advice, since the owner has allowed it. But data is missing.
+  const emptied = problems.find(({ code }) => code === 'started-empty');
+  if (emptied !== undefined)
+    return { level: 'warning', text: `Service ${emptied.subject.name} runs without its earlier data.` };
   const [busy, ...more] = [...services.values()].filter(
     (one) => one.mode !== 'job' && serviceStatus(one).level === 'busy',
   );

@@ -3,7 +3,7 @@
 import { groupBy } from '../lib/group-by.ts';
 import { isTerminal, stateOf, TaskState } from '../model/task-state.ts';
 import { isWanted } from '../tasks/task.ts';
-import type { Amount, ClusterState, TaskRow } from './state.ts';
+import type { Amount, ClusterState, ServiceRow, TaskRow } from './state.ts';
 
 export const collator = new Intl.Collator('en', { numeric: true });
 
@@ -108,4 +108,35 @@ export function drainBlocker({ tasks, nodes }: ClusterState, task: TaskRow): str
   if (next === undefined) return 'It waits for its turn to move.';
   const host = nodes.get(next.nodeId)?.name;
   return `Its replacement is ${next.state}${host === undefined ? '' : ` on ${host}`}${next.error && `: ${next.error}`}.`;
+}
+
+/**
+ * Names the images that a service's tasks run, or else that of its spec. They differ while an
+ * update waits or is under way.
+ */
+export function describeImages({ image }: ServiceRow, tasks: readonly TaskRow[]): string {
+  const running = tasks.filter(({ state }) => state === 'running').map((task) => task.image);
+  return [...new Set(running)].sort().join(', ') || image;
+}
+
+/** Lists the services with a slot that was last on this node, and has found no other node since. */
+export function listStrandedServices({ services, tasks }: ClusterState, nodeId: string): ServiceRow[] {
+  const placed = [...tasks.values()].filter((task) => task.nodeId !== '');
+  const left = newestPerSlot(placed).filter((task) => task.nodeId === nodeId);
+  const ids = new Set(left.map(({ serviceId }) => serviceId));
+  return sortedByName([...ids].flatMap((id) => services.get(id) ?? []));
+}
+
+/**
+ * Sums up what the lists of volumes and images depend on: which nodes answer, and what runs where.
+ * A crash loop does not change the text, since the nodes measure their disks for each list.
+ */
+export function summarizeDiskUse({ error, problems, nodes, tasks }: ClusterState): string {
+  const started = [...tasks.values()].filter((task) => task.state === 'running' || hasFailed(task));
+  const facts = [
+    ...problems.map(({ code }) => code),
+    ...[...nodes.values()].map(({ id, state, manager }) => `${id} ${state} ${manager}`),
+    ...started.map((task) => `${slotKey(task)} ${task.nodeId} ${task.image}`),
+  ];
+  return [error, ...new Set(facts)].sort().join();
 }

@@ -1,7 +1,7 @@
 /** A user's way through the dashboard, in Chromium, on the cluster of `tscluster dev`. */
 import { once } from 'node:events';
 import { join } from 'node:path';
-import type { Browser, Page } from 'playwright-core';
+import type { Browser, Page, Route } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { type Client, createClient } from '../../src/client/index.ts';
 import {
@@ -122,9 +122,23 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await sees(page, '10/10');
   });
 
+  test('Enter right after typing scales, and an unknown tab shows the summary', async () => {
+    for (const count of [11, 10]) {
+      await click(page, 'button', 'Scale');
+      await page.keyboard.type(`${count}\n`);
+      await dialog().waitFor({ state: 'detached' });
+      await sees(page, `${count}/${count}`);
+    }
+    await click(page, 'link', 'Definition');
+    await page.evaluate(`location.hash += 'x'`);
+    await row('shop_api.1').first().waitFor();
+  });
+
   test('an update of the image shows its rollout, and can be rolled back', async () => {
     await visit(page, 'shop_web');
     await click(page, 'button', 'Update image');
+    await dialog().getByLabel('Image').fill('');
+    await sees(dialog(), 'Enter the name of an image');
     await dialog().getByLabel('Image').fill('nginx:1.28');
     await sees(dialog(), 'Replaces 10 tasks, 4 at a time, 1h apart.');
     await screenshot(page, 'update');
@@ -135,7 +149,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await page.locator('canvas').first().waitFor();
     await screenshot(page, 'service');
     await click(page, 'button', 'Roll back');
-    await sees(dialog(), 'image: nginx:1.28 -> nginx:1.27');
+    for (const text of ['Returns to revision 1.', 'image: nginx:1.28 -> nginx:1.27']) await sees(dialog(), text);
     await confirm('Roll back');
     await sees(region(page, 'Rollout'), '10 of 10 up to date');
     await sees(page.getByRole('status'), 'Rolled back');
@@ -171,8 +185,16 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await click(page, 'link', 'Logs');
     await sees(page.getByRole('log'), 'shop_web.10 GET /cart 200');
     await screenshot(page, 'logs');
+    await click(page, 'button', 'Pause');
     await page.getByLabel('Filter lines').fill('cart');
     expect(await page.getByRole('log').innerText()).not.toContain('listening');
+    await page.getByLabel('Period').press('3');
+    await screenshot(page, 'paused-logs');
+    await click(page, 'button', 'Follow');
+    await click(page, 'button', 'Search earlier lines');
+    expect(await page.getByLabel('Lines that contain').inputValue()).toBe('cart');
+    await page.getByLabel('Period').selectOption('Live');
+    await page.getByLabel('Filter lines').fill('');
   });
 
   test('the logs of a chosen period can be searched', async () => {
@@ -193,6 +215,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await visit(page, 'shop_db');
     await click(page, 'button', 'Restart');
     await sees(dialog(), 'shop_db will be unavailable');
+    expect(await dialog().innerText()).not.toContain('forced restarts');
     await page.keyboard.press('Escape');
     await page.locator('dialog').waitFor({ state: 'detached' });
     await page.keyboard.press('Enter'); // the button has the focus again
@@ -244,7 +267,13 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await click(page, 'button', 'Tasks');
     await page.getByLabel('Filter services').fill('shop_a');
     await expect.poll(names).toEqual(['shop_api', 'shop_agent']);
+    await click(page, 'link', 'shop_api');
+    await sees(page.getByRole('heading'), 'shop_api');
+    await page.goBack();
+    await expect.poll(async () => (await names()).sort()).toEqual(['shop_agent', 'shop_api']);
     await click(page, 'button', 'Search');
+    await page.getByRole('combobox').fill('postgres');
+    await page.getByRole('option', { name: 'shop_db service' }).waitFor();
     await page.getByRole('combobox').fill('shop_d');
     await page.getByRole('option', { name: 'shop_data volume' }).waitFor();
     await page.getByRole('option', { name: 'shop_default network' }).click();
@@ -301,9 +330,14 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     for (const text of ['shop_db.1 will stop and wait for this node', 'its volume "shop_data"', /shop_api: moves \d/])
       await sees(dialog(), text);
     await screenshot(page, 'drain');
+    await ok('service create --name ledger --update-monitor 1ms --constraint node.hostname==n4 nginx');
+    await click(dialog(), 'button', 'Drain');
+    for (const text of ['has changed since the preview', 'ledger']) await sees(dialog(), text);
     await confirm('Drain');
     await sees(region(page, 'Drain'), 'Its replacement is pending: waiting for node n4');
+    await sees(region(page, 'Problems'), 'shop_db.1 is waiting for node n4');
     await screenshot(page, 'node');
+    await ok('service rm ledger');
     await visit(page, 'shop_db');
     await sees(region(page, 'Pending'), '(it is drained); the volume cannot move');
     const problems = region(page, 'Problems');
@@ -425,6 +459,16 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await screenshot(page, 'move');
     await confirm('Move');
     await row(/shop_data n4 .*old copy/).waitFor();
+    await expect.poll(() => page.evaluate('document.activeElement.tagName')).not.toBe('BODY');
+  });
+
+  test('the list of volumes follows the command line, and a pruned volume is an event', async () => {
+    await ok('volume create spare');
+    await row('spare').waitFor();
+    await ok('volume prune -a -f');
+    for (const name of ['spare', 'uploads']) await row(name).waitFor({ state: 'detached' });
+    const events = await ok('events --since 1h --until 0s --filter type=volume --filter event=remove');
+    expect(events.match(/(?<=volume remove )\w+/g).sort()).toEqual(['shop_data', 'spare', 'uploads']);
   });
 
   test('earlier failures do not head a mended service, and it returns to any revision', async () => {
@@ -467,7 +511,51 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
       await sees(dialog(), `${verb}s 6 tasks of shop_queue.`);
       await confirm(verb);
       await sees(page.getByRole('status'), status);
+      expect(await page.getByText('tscluster service start').count()).toBe(0);
     }
+  });
+
+  test('a rollback goes behind a restart and a scaling', async () => {
+    await ok('service create -d --name notes --update-monitor 1ms notes:1');
+    for (const change of ['--image notes:2', '--force', '--replicas 2']) await ok(`service update -q ${change} notes`);
+    await visit(page, 'notes');
+    await click(page, 'button', 'Roll back');
+    await sees(dialog(), 'Returns to revision 1.');
+    await confirm('Roll back');
+    expect(await spec('notes')).toMatchObject({
+      TaskTemplate: { ContainerSpec: { Image: 'notes:1' } },
+      Mode: { Replicated: { Replicas: 2 } },
+    });
+  });
+
+  test('a service behind a failed migration shows the image that runs, and a restart says that it waits', async () => {
+    const deploy = (tag: number, code: number) => {
+      const migrate = { image: `wiki:${tag}`, command: ['sh', '-c', `exit ${code}`], restart: 'no' };
+      const depends_on = { migrate: { condition: 'service_completed_successfully' } };
+      const web = { image: `wiki:${tag}`, depends_on, deploy: { update_config: { monitor: '10ms' } } };
+      const flags = ['--resolve-image', 'never', ...(code === 0 ? [] : ['-d'])];
+      return host.ok(['stack', 'deploy', ...flags, '-c', '-', 'wiki'], JSON.stringify({ services: { migrate, web } }));
+    };
+    await deploy(1, 0);
+    await deploy(2, 1);
+    await visit(page, 'wiki_web');
+    await sees(page.getByRole('status'), 'Migration failed');
+    expect(await page.locator('.facts').innerText()).toMatch(/\bImage\s+wiki:1\s+New image\s+wiki:2/);
+    await click(page, 'button', 'Restart');
+    for (const text of ['Replaces no task yet', 'but has failed']) await sees(dialog(), text);
+    await screenshot(page, 'held');
+    await click(dialog(), 'button', 'Cancel');
+    await ok('stack rm wiki');
+    await visit(page, 'notes');
+  });
+
+  test('a preview that the cluster could not give is asked for again', async () => {
+    const refuse = (route: Route) => route.fulfill({ status: 503, json: { message: 'the cluster has no leader' } });
+    await page.route('**/api/plan?*', refuse, { times: 1 });
+    await click(page, 'button', 'Restart');
+    await sees(dialog(), 'Replaces 2 tasks');
+    await click(dialog(), 'button', 'Cancel');
+    await ok('service rm notes');
   });
 
   test('a scheduled job runs now, and lists its runs', async () => {
@@ -504,6 +592,10 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
   test('an anonymous volume is among the mounts, and the longest name fits a phone', async () => {
     const name = 'w'.repeat(63);
     await ok(`service create -d --name ${name} --mount dst=/cache --route long.localhost:80 nginx`);
+    await click(page, 'link', 'Services');
+    await sees(row(name), 'long.localhost');
+    await screenshot(page, 'long-name');
+    expect.soft(await page.locator('.table').evaluate((table) => table.scrollWidth - table.clientWidth)).toBe(0);
     await page.setViewportSize({ width: 375, height: 720 });
     await click(page, 'link', 'Overview');
     for (const part of ['Addresses', 'Recent changes']) await sees(region(page, part), name);
@@ -601,16 +693,18 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     large.loseDatabase();
     const wide = await newPage(browser, errors);
     await wide.goto(large.dashboard.newLink());
-    const ways = ['n99# systemctl start tscluster', 'tscluster volume restore shop_data', 'tscluster node rm n99'];
-    for (const [hash, title, count] of [
-      ['#/', /need/, 3],
-      ['#/nodes/n99', /n99/, 3],
-      ['#/stacks/shop', /shop/, 2],
+    const start = 'n99# systemctl start tscluster';
+    const ofService = [start, 'tscluster volume restore shop_data'];
+    const ofNode = [start, ...ofService, 'tscluster node rm n99'];
+    for (const [hash, title, ways] of [
+      ['#/', /need/, ofNode],
+      ['#/nodes/n99', /n99/, ofNode],
+      ['#/stacks/shop', /shop/, ofService],
     ]) {
       await wide.evaluate(`location.hash = '${hash}'`);
       await expect.poll(() => wide.locator('h1').innerText()).toMatch(title);
-      await expect.poll(() => wide.locator('.troubles code:visible').allInnerTexts()).toEqual(ways.slice(0, count));
-      expect(await wide.locator('.troubles').innerText()).toMatch(/began 2 h ago.*app1\.1 waits for n99/s);
+      await expect.poll(() => wide.locator('.troubles code:visible').allInnerTexts()).toEqual(ways);
+      expect(await wide.locator('.troubles').innerText()).toMatch(/\sbegan 2 h ago.*app1\.1 waits for n99/s);
       if (hash === '#/') await screenshot(wide, 'dead-host');
     }
     await wide.close();

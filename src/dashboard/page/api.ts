@@ -34,6 +34,9 @@ export async function signIn(): Promise<boolean> {
   return (await post('session')).ok;
 }
 
+/** A failure that may pass by itself, such as the lack of a leader. */
+export class Unavailable extends Error {}
+
 /** Calls the dashboard's server. Throws an Error whose message is fit to be shown. */
 export async function call<Name extends keyof Calls>(
   name: Name,
@@ -41,8 +44,9 @@ export async function call<Name extends keyof Calls>(
 ): Promise<Calls[Name]['result']> {
   const response = await post(`${name}?${new URLSearchParams(params)}`);
   const body: unknown = await response.json();
-  if (!response.ok) throw new Error((body as { readonly message: string }).message);
-  return body as Calls[Name]['result'];
+  if (response.ok) return body as Calls[Name]['result'];
+  const { message } = body as { readonly message: string };
+  throw response.status > 501 ? new Unavailable(message) : new Error(message);
 }
 
 export function openSocket(name: string, params: Readonly<Record<string, string>>): WebSocket {

@@ -1,6 +1,7 @@
 /** The frame around every screen: navigation, keys, and the notice of a lost connection. */
 
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { summarizeDiskUse } from '../../presentation/select.ts';
 import type { ClusterState } from '../../presentation/state.ts';
 import { type About, listKinds } from '../protocol.ts';
 import { decoded } from './format.ts';
@@ -116,6 +117,7 @@ function Screen({ state, section, id, tab }: { state: ClusterState; section: str
   const [service, task, node] = [state.services.get(id), state.tasks.get(id), state.nodes.get(id)];
   const kind = listKinds.find((one) => one === section);
   if (kind === 'volumes') return <VolumesScreen state={state} filter={decoded(id)} />;
+  if (kind === 'images') return <ListScreen kind={kind} filter={decoded(id)} revision={summarizeDiskUse(state)} />;
   if (kind === 'routes') return <RoutesScreen filter={decoded(id)} />;
   if (kind !== undefined) return <ListScreen kind={kind} filter={decoded(id)} />;
   if (section === '') return <Overview state={state} />;
@@ -154,7 +156,7 @@ function Icon({ path }: { path: string }) {
 
 function onKey(event: KeyboardEvent, search: () => void): void {
   const { key, target, ctrlKey, metaKey, altKey } = event;
-  if (ctrlKey || metaKey || altKey || (target as Element).closest('input, textarea, dialog') !== null) return;
+  if (ctrlKey || metaKey || altKey || (target as Element).closest('input, select, textarea, dialog') !== null) return;
   const section = sections[Number(key) - 1];
   if (key === '/') search();
   else if (key === 'j' || key === 'k') moveFocus(key === 'j' ? 1 : -1);

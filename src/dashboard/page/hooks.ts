@@ -135,3 +135,8 @@ export function useFeed<Name extends 'logs' | 'events'>(
   }, [JSON.stringify(selection)]);
   return feed;
 }
+
+/** Returns the time of the cluster's last event of some kind, as a revision for `useCall`. */
+export function useLastEvent(isMeant: (event: Streams['events']) => boolean): number | undefined {
+  return useFeed('events', {}, ({ timeNano = 0 }) => timeNano).items.findLast(isMeant)?.timeNano;
+}

@@ -2,10 +2,10 @@
 
 import { useEffect, useState } from 'preact/hooks';
 import { messageOf } from '../../../lib/errors.ts';
-import { capitalize } from '../../../lib/text.ts';
+import { asSentence } from '../../../lib/text.ts';
 import { hiddenValue } from '../../../model/values/hidden.ts';
-import type { ActionKind, Calls, Values } from '../../protocol.ts';
-import { call } from '../api.ts';
+import type { ActionKind, Calls, Plan, Values } from '../../protocol.ts';
+import { call, Unavailable } from '../api.ts';
 import { clock } from '../clock.ts';
 import { type Answer, useAbout } from '../hooks.ts';
 import { Dialog, Problem } from './basics.tsx';
@@ -40,11 +40,13 @@ const buttons: Partial<typeof verbs> = { image: 'Update image', run: 'Run now', 
 
 /** A plan for an image asks a registry, so the page waits until the user has stopped typing. */
 const typingMs = 400;
+const retryMs = 2_000;
 
 export function Action(props: Props) {
   // An open dialog keeps the props with which it was opened, so that its meaning stays when the
   // cluster changes behind it.
   const [opened, setOpened] = useState<Props>();
+  useEffect(() => () => queueMicrotask(keepFocus), []);
   if (!useAbout()?.canChange) return null;
   return (
     <>
@@ -56,6 +58,11 @@ export function Action(props: Props) {
   );
 }
 
+/** Gives the focus to the screen if it has gone with a button, as it does after a volume's move. */
+function keepFocus(): void {
+  if (document.activeElement === document.body) document.querySelector('main')?.focus({ preventScroll: true });
+}
+
 function Confirmation({ kind, target, field, onDone, onClose }: Props & { onClose(): void }) {
   const [value, setValue] = useState(field?.value ?? '');
   const [attempt, setAttempt] = useState({ number: 0, isRunning: false, error: '' });
@@ -63,8 +70,7 @@ function Confirmation({ kind, target, field, onDone, onClose }: Props & { onClos
   const { data: plan, error } = usePlan({ kind, id: target.id, value: value.trim(), values }, attempt.number);
   const hasValues = values === 'shown' || plan?.effects.some((text) => text.includes(hiddenValue));
   const title = `${verbs[kind]} ${target.name}`;
-  const onSubmit = (event: Event) => {
-    event.preventDefault();
+  const apply = (): void => {
     if (plan === undefined) return;
     setAttempt({ ...attempt, isRunning: true });
     call('apply', { id: plan.id })
@@ -73,12 +79,17 @@ function Confirmation({ kind, target, field, onDone, onClose }: Props & { onClos
         setAttempt({ number: attempt.number + 1, isRunning: false, error: messageOf(cause) }),
       );
   };
+  const onSubmit = (event: Event): void => {
+    event.preventDefault();
+    apply();
+  };
+  const onKeyDown = useEarlyEnter(value, { plan, error }, apply);
   return (
     <Dialog label={title} onClose={onClose}>
-      <form class="confirmation" onSubmit={onSubmit}>
+      <form class="confirmation" onSubmit={onSubmit} onKeyDown={kind === 'scale' ? onKeyDown : undefined}>
         <h2>{title}</h2>
         {field?.label && <Field {...field} value={value} onChange={setValue} />}
-        <Problem text={attempt.error} />
+        <Problem text={attempt.error === error ? '' : attempt.error} />
         <div class="plan" aria-live="polite">
           <h3>What will happen</h3>
           {plan === undefined && error === undefined && <p class="muted">Asking the scheduler…</p>}
@@ -93,7 +104,7 @@ function Confirmation({ kind, target, field, onDone, onClose }: Props & { onClos
               {text}
             </p>
           ))}
-          {error && <p class="notice critical">{capitalize(error)}</p>}
+          {error && <p class="notice critical">{asSentence(error, target.name)}</p>}
         </div>
         <div class="actions">
           <button type="button" onClick={onClose}>
@@ -106,6 +117,27 @@ function Confirmation({ kind, target, field, onDone, onClose }: Props & { onClos
       </form>
     </Dialog>
   );
+}
+
+/**
+ * Keeps an Enter that comes before the plan of the typed value, and applies that plan when it
+ * arrives. A plan with a warning has to be read first. Returns the handler of the form's keys.
+ */
+function useEarlyEnter(
+  value: string,
+  { plan, error }: { plan: Plan | undefined; error: string | undefined },
+  apply: () => void,
+): (event: KeyboardEvent) => void {
+  const [entered, setEntered] = useState<string>();
+  const isAsking = plan === undefined && error === undefined;
+  useEffect(() => {
+    if (entered === undefined || (entered === value && isAsking)) return;
+    setEntered(undefined);
+    if (entered === value && plan?.warnings.length === 0) apply();
+  }, [entered, value, isAsking]);
+  return ({ key, target }) => {
+    if (key === 'Enter' && target instanceof HTMLInputElement && isAsking) setEntered(value);
+  };
 }
 
 function Field({ label, value, choices, onChange }: NonNullable<Props['field']> & { onChange(value: string): void }) {
@@ -127,19 +159,26 @@ function Field({ label, value, choices, onChange }: NonNullable<Props['field']> 
   );
 }
 
-/** Asks for the plan of the current input, and never returns the plan for an earlier input. */
+/**
+ * Asks for the plan of the current input, and never returns the plan for an earlier input. It asks
+ * again while the cluster is unavailable.
+ */
 function usePlan(params: Calls['plan']['params'], attempt: number): Answer<Calls['plan']['result']> {
   const key = JSON.stringify([params, attempt]);
   const [answer, setAnswer] = useState<Answer<Calls['plan']['result']> & { key?: string }>({});
   useEffect(() => {
     let isCurrent = true;
-    const cancel = clock.timer(answer.key === undefined ? 0 : typingMs, async () => {
-      const result = await call('plan', params).then(
-        (data) => ({ data }),
-        (error: unknown) => ({ error: messageOf(error) }),
-      );
-      if (isCurrent) setAnswer({ ...result, key });
-    });
+    const ask = async (): Promise<void> => {
+      try {
+        const data = await call('plan', params);
+        if (isCurrent) setAnswer({ data, key });
+      } catch (error) {
+        if (!isCurrent) return;
+        setAnswer({ error: messageOf(error), key });
+        if (error instanceof Unavailable) cancel = clock.timer(retryMs, ask);
+      }
+    };
+    let cancel = clock.timer(answer.key === undefined ? 0 : typingMs, ask);
     return () => {
       isCurrent = false;
       cancel();

@@ -117,6 +117,11 @@ export function Facts({ facts }: { facts: Readonly<Record<string, ComponentChild
   );
 }
 
+/** Returns the tab that the address asks for, or the summary if the screen has no such tab. */
+export function pickTab(others: readonly string[], asked: string): string {
+  return others.includes(asked) ? asked : '';
+}
+
 /**
  * Draws the tabs of a screen. The summary is at the address `base`, and each tab of `others` is
  * below that address.

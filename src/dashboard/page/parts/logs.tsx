@@ -20,6 +20,7 @@ const periods: Readonly<Record<string, Days>> = { Today: [0, 1], Yesterday: [-1,
 
 export function Logs(props: Props) {
   const [period, setPeriod] = useState('Live');
+  const [filter, setFilter] = useState('');
   const days = periods[period];
   return (
     <div class="toolbar log-view">
@@ -28,31 +29,52 @@ export function Logs(props: Props) {
           <option key={name}>{name}</option>
         ))}
       </select>
-      {days === undefined ? <LiveLogs {...props} /> : <LogSearch key={period} days={days} {...props} />}
+      {days === undefined ? (
+        <LiveLogs filter={filter} onFilter={setFilter} onSearch={() => setPeriod('Last 7 days')} {...props} />
+      ) : (
+        <LogSearch key={period} days={days} text={filter} {...props} />
+      )}
     </div>
   );
+}
+
+interface LiveProps extends Props {
+  filter: string;
+  onFilter(text: string): void;
+  /** Leaves the live view for a search of the earlier lines. */
+  onSearch(): void;
 }
 
 /**
  * Shows the log and follows its end. Scrolling up pauses the view, so that lines stay in place
  * while somebody reads them.
  */
-function LiveLogs({ state, selection }: Props) {
+function LiveLogs({ state, selection, filter, onFilter, onSearch }: LiveProps) {
   const { items, error } = useFeed('logs', selection, ({ at }) => at);
-  const [filter, setFilter] = useState('');
-  const [paused, setPaused] = useState<typeof items>();
+  const [paused, setPaused] = useState<{ items: typeof items; endsAtBottom: boolean }>();
   const box = useRef<HTMLDivElement>(null);
-  const lines = (paused ?? items).filter(({ text, taskId }) => matches(filter, text, nameTask(state, taskId)));
+  const lines = (paused?.items ?? items).filter(({ text, taskId }) => matches(filter, text, nameTask(state, taskId)));
   useLayoutEffect(() => {
     if (paused === undefined) box.current?.scrollTo(0, box.current.scrollHeight);
   }, [items, paused, filter]);
-  const onScroll = ({ scrollHeight, scrollTop, clientHeight }: Element) =>
-    setPaused(scrollHeight - scrollTop - clientHeight < 8 ? undefined : (paused ?? items));
+  const onScroll = ({ scrollHeight, scrollTop, clientHeight }: Element): void => {
+    if (scrollHeight - scrollTop - clientHeight >= 8) setPaused(paused ?? { items, endsAtBottom: true });
+    else if (paused?.endsAtBottom) setPaused(undefined);
+  };
+  // Fewer lines move the view to its bottom, which must not end a pause.
+  const onChange = (text: string): void => {
+    setPaused(paused && { ...paused, endsAtBottom: false });
+    onFilter(text);
+  };
   return (
     <>
-      <Filter label="Filter lines" value={filter} onChange={setFilter} />
-      <button type="button" onClick={() => setPaused(paused ? undefined : items)}>
+      <Filter label="Filter lines" value={filter} onChange={onChange} />
+      <button type="button" onClick={() => setPaused(paused ? undefined : { items, endsAtBottom: false })}>
         {paused ? 'Follow' : 'Pause'}
+      </button>
+      <span class="muted">Only the newest lines of each task are loaded.</span>
+      <button type="button" onClick={onSearch}>
+        Search earlier lines
       </button>
       <Problem text={error} />
       <div
@@ -65,7 +87,9 @@ function LiveLogs({ state, selection }: Props) {
         onScroll={(event) => onScroll(event.currentTarget)}
       >
         {drawLines({ state, selection }, lines, timeText)}
-        {lines.length === 0 && <span class="muted">{items.length === 0 ? 'No output yet.' : 'No line matches.'}</span>}
+        {lines.length === 0 && (
+          <span class="muted">{items.length === 0 ? 'No output yet.' : 'No loaded line matches.'}</span>
+        )}
       </div>
     </>
   );
@@ -75,8 +99,8 @@ function LiveLogs({ state, selection }: Props) {
  * Shows the form that searches past logs. It asks only when the form is sent, since each search
  * makes the nodes read their files.
  */
-function LogSearch({ days: [from, to], ...props }: Props & { days: Days }) {
-  const [typed, setTyped] = useState({ since: formatMidnight(from), until: formatMidnight(to), text: '' });
+function LogSearch({ days: [from, to], text, ...props }: Props & { days: Days; text: string }) {
+  const [typed, setTyped] = useState({ since: formatMidnight(from), until: formatMidnight(to), text });
   const [asked, setAsked] = useState({ ...typed, number: 0 });
   const toSeconds = (time: string): string => `${Math.max(1, Date.parse(time) / 1000)}`;
   const params = { ...props.selection, since: toSeconds(asked.since), until: toSeconds(asked.until), text: asked.text };

@@ -48,7 +48,7 @@ export function Search({ state, onClose }: { state: ClusterState; onClose(): voi
         </div>
         {results.length === 0 && (
           <p class="muted" role="status">
-            Nothing has this name, port or id.
+            Nothing has this name, image, port or id.
           </p>
         )}
       </div>
@@ -59,11 +59,12 @@ export function Search({ state, onClose }: { state: ClusterState; onClose(): voi
 function find(state: ClusterState, names: Calls['names']['result'], text: string) {
   const among = (
     kind: Parameters<typeof linkTo>[0],
-    rows: readonly { id: string; name: string; ports?: readonly string[] }[],
+    rows: readonly { id: string; name: string; image?: string; ports?: readonly string[] }[],
   ) =>
     sortedByName(
       rows.filter(
-        ({ id, name, ports = [] }) => matches(text, name, ...ports) || (text.length > 5 && id.startsWith(text)),
+        ({ id, name, image = '', ports = [] }) =>
+          matches(text, name, image, ...ports) || (text.length > 5 && id.startsWith(text)),
       ),
     )
       .slice(0, resultsMax)

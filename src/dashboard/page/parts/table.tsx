@@ -39,11 +39,16 @@ export function List<T extends { readonly id: string }>({
   children,
   ...table
 }: Props<T> & { actions?: ComponentChildren; children?: ComponentChildren }) {
-  const [filter, setFilter] = useState(table.filter ?? '');
+  // The filter is kept in the browser's history, so that Back returns to it.
+  const [filter, setFilter] = useState((history.state as string | null) ?? table.filter ?? '');
+  const onChange = (text: string): void => {
+    setFilter(text);
+    history.replaceState(text, '');
+  };
   return (
     <>
       <Header title={table.label}>
-        <Filter label={`Filter ${table.label.toLowerCase()}`} value={filter} onChange={setFilter} />
+        <Filter label={`Filter ${table.label.toLowerCase()}`} value={filter} onChange={onChange} />
         {actions}
       </Header>
       {children}

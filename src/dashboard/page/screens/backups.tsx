@@ -3,11 +3,11 @@
 import { groupBy } from '../../../lib/group-by.ts';
 import { capitalize, humanSize } from '../../../lib/text.ts';
 import type { BackupRun } from '../../../model/messages/backups.ts';
-import { formatLongestPause, formatOutcome } from '../../../presentation/backups.ts';
+import { formatLongestPause, formatOutcome, rateRun } from '../../../presentation/backups.ts';
 import { allProblems } from '../../../presentation/health.ts';
 import { sortedByName } from '../../../presentation/select.ts';
 import type { ClusterState } from '../../../presentation/state.ts';
-import { useAbout, useCall, useTick } from '../hooks.ts';
+import { useAbout, useCall, useLastEvent, useTick } from '../hooks.ts';
 import { Empty, Facts, Header, Problem, Section } from '../parts/basics.tsx';
 import { Command, Restore } from '../parts/commands.tsx';
 import { ProblemList } from '../parts/problems.tsx';
@@ -53,8 +53,10 @@ function Setup() {
 }
 
 function Repository() {
-  // The list is read only once a minute, because each call starts restic on a manager.
-  const { data, error } = useCall('backups', {}, useTick(60_000));
+  // The list is read only after a run and once a minute, because each call starts restic on a
+  // manager.
+  const lastRun = useLastEvent(({ Actor }) => ['succeeded', 'failed'].includes(Actor?.Attributes?.['backup'] ?? ''));
+  const { data, error } = useCall('backups', {}, `${useTick(60_000)} ${lastRun}`);
   if (error !== undefined) return <Problem text={`The repository could not be read: ${error}`} />;
   if (data === undefined) return <Empty>Reading the repository…</Empty>;
   return (
@@ -83,7 +85,7 @@ function Runs({ runs }: { runs: readonly BackupRun[] }) {
           columns={{
             ID: ({ ID }) => ID,
             Created: ({ CreatedAt }) => ({ text: '', at: Date.parse(CreatedAt) }),
-            Status: (run) => ({ text: capitalize(formatOutcome(run)), level: run.Failed === 0 ? 'ok' : 'warning' }),
+            Status: (run) => ({ text: capitalize(formatOutcome(run)), level: rateRun(run) }),
             Volumes: ({ Volumes }) => `${Volumes.length}`,
             Size: ({ Size }) => ({ text: humanSize(Size), order: Size }),
             'Longest pause': ({ Volumes }) => formatLongestPause(Volumes),

@@ -1,10 +1,10 @@
 /** Routes, volumes, images, networks, secrets and configs. The server makes their cells. */
 import { useState } from 'preact/hooks';
 import { capitalize } from '../../../lib/text.ts';
-import { sortedByName } from '../../../presentation/select.ts';
+import { sortedByName, summarizeDiskUse } from '../../../presentation/select.ts';
 import type { ClusterState } from '../../../presentation/state.ts';
 import type { Listing, ListKind } from '../../protocol.ts';
-import { useAbout, useCall, useTick } from '../hooks.ts';
+import { useAbout, useCall, useLastEvent, useTick } from '../hooks.ts';
 import { Action } from '../parts/action.tsx';
 import { Notes, Problem, Site } from '../parts/basics.tsx';
 import { Restore } from '../parts/commands.tsx';
@@ -56,6 +56,7 @@ export function RoutesScreen({ filter }: { filter: string }) {
 export function VolumesScreen({ state, filter }: { state: ClusterState; filter: string }) {
   const [asked, setAsked] = useState(0);
   const notes = useCall('moves', { of: 'volumes' }, `${useTick(2_000)} ${asked}`).data;
+  const lastEvent = useLastEvent(({ Type }) => Type === 'volume');
   const nodes = sortedByName(state.nodes.values()).filter(
     (one) => one.state === 'ready' && one.availability === 'active',
   );
@@ -69,7 +70,7 @@ export function VolumesScreen({ state, filter }: { state: ClusterState; filter: 
   return (
     <ListScreen
       kind="volumes"
-      revision={`${asked} ${notes?.length ?? 0} ${nodes.length}`}
+      revision={`${asked} ${lastEvent} ${summarizeDiskUse(state)}`}
       filter={filter}
       notes={notes}
       action={action}

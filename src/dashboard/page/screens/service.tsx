@@ -4,18 +4,18 @@ import { capitalize } from '../../../lib/text.ts';
 import type { ServiceExplanation } from '../../../model/messages/explain.ts';
 import { isTrouble, replicasText, serviceStatus } from '../../../presentation/health.ts';
 import { scheduleText } from '../../../presentation/schedule.ts';
-import { hasEnded, hasFailed } from '../../../presentation/select.ts';
+import { describeImages, hasEnded, hasFailed } from '../../../presentation/select.ts';
 import type { ClusterState, ServiceRow, TaskRow } from '../../../presentation/state.ts';
 import type { ServiceDetails, Values } from '../../protocol.ts';
 import { clock } from '../clock.ts';
 import { linkTo } from '../format.ts';
 import { useAbout, useCall, useUsage } from '../hooks.ts';
 import { Action } from '../parts/action.tsx';
-import { Ago, Facts, Header, Problem, Section, Site, Tabs } from '../parts/basics.tsx';
+import { Ago, Facts, Header, Problem, pickTab, Section, Site, Tabs } from '../parts/basics.tsx';
 import { Definition, Revisions, Runs } from '../parts/definition.tsx';
 import { Events } from '../parts/events.tsx';
 import { Logs } from '../parts/logs.tsx';
-import { ProblemList } from '../parts/problems.tsx';
+import { omitStops, ProblemList } from '../parts/problems.tsx';
 import { Failure, TaskTable, Waiting } from '../parts/tasks.tsx';
 import { Usage } from '../parts/usage.tsx';
 import { ValuesButton } from '../parts/values.tsx';
@@ -25,6 +25,7 @@ interface Props {
   service: ServiceRow;
 }
 
+const tabs = ['definition', 'revisions', 'logs', 'activity'];
 const cardsMax = 3;
 /**
  * How long a failure counts as recent. A service that crashes now and then looks healthy in
@@ -32,9 +33,11 @@ const cardsMax = 3;
  */
 const recentMs = 10 * 60_000;
 
-export function ServiceScreen({ state, service, tab }: Props & { tab: string }) {
+export function ServiceScreen({ state, service, tab: asked }: Props & { tab: string }) {
+  const tab = pickTab(tabs, asked);
   const { id, name, mode, stack, image, schedule, stopped } = service;
   const tasks = [...state.tasks.values()].filter(({ serviceId }) => serviceId === id);
+  const images = describeImages(service, tasks);
   const [values, setValues] = useState<Values>('hidden');
   const { data, error } = useCall('service', { id, values }, JSON.stringify([service, tasks, state.error]));
   const routes = useAbout()?.routes.filter(({ ServiceID }) => ServiceID === id) ?? [];
@@ -53,14 +56,15 @@ export function ServiceScreen({ state, service, tab }: Props & { tab: string }) 
         facts={{
           [mode === 'job' ? 'Completed' : 'Running']: !schedule && replicasText(service),
           Schedule: schedule && scheduleText(schedule, clock.now()),
-          Image: image,
+          Image: images,
+          'New image': !images.split(', ').includes(image) && image,
           Mode: capitalize(mode),
           Routes: routes.length > 0 && routes.map(({ URL }) => <Site key={URL} url={URL} />),
           Ports: service.ports.join(', '),
           Stack: stack && <a href={linkTo('stack', stack)}>{stack}</a>,
         }}
       />
-      <Tabs base={linkTo('service', id)} others={['definition', 'revisions', 'logs', 'activity']} current={tab} />
+      <Tabs base={linkTo('service', id)} others={tabs} current={tab} />
       <Problem text={state.error === '' ? error : ''} />
       {tab === '' && <Summary state={state} service={service} tasks={tasks} data={data} />}
       {['definition', 'revisions'].includes(tab) && <ValuesButton values={values} onChange={setValues} />}
@@ -86,7 +90,7 @@ function Summary({ state, service, tasks, data }: Props & { tasks: TaskRow[]; da
     data?.currentTaskIds.includes(id) && (isTrouble(serviceStatus(service)) || clock.now() - since < recentMs);
   return (
     <>
-      <ProblemList problems={service.problems} />
+      <ProblemList problems={omitStops(service.problems)} />
       <Failures title="Failures" state={state} failures={failures.filter(matters)} />
       {data && <Rollout service={service} upToDate={data.upToDate} />}
       {data && <Pending state={state} explanation={data.explanation} />}

@@ -5,7 +5,7 @@ import type { ClusterState, TaskRow } from '../../../presentation/state.ts';
 import type { TaskDetails } from '../../protocol.ts';
 import { linkTo } from '../format.ts';
 import { useAbout, useCall, useUsage } from '../hooks.ts';
-import { Ago, Facts, Header, Link, Problem, Section, Tabs } from '../parts/basics.tsx';
+import { Ago, Facts, Header, Link, Problem, pickTab, Section, Tabs } from '../parts/basics.tsx';
 import { Events } from '../parts/events.tsx';
 import { Logs } from '../parts/logs.tsx';
 import { Shell } from '../parts/shell.tsx';
@@ -17,9 +17,11 @@ interface Props {
   task: TaskRow;
 }
 
-export function TaskScreen({ state, task, tab }: Props & { tab: string }) {
+export function TaskScreen({ state, task, tab: asked }: Props & { tab: string }) {
   const { data, error } = useCall('task', { id: task.id }, JSON.stringify([task, state.error]));
   const canChange = useAbout()?.canChange;
+  const tabs = canChange ? ['logs', 'shell'] : ['logs'];
+  const tab = pickTab(tabs, asked);
   const node = state.nodes.get(task.nodeId);
   return (
     <>
@@ -38,7 +40,7 @@ export function TaskScreen({ state, task, tab }: Props & { tab: string }) {
           'Exit code': hasEnded(task) && data?.status.ContainerStatus?.ExitCode?.toString(),
         }}
       />
-      <Tabs base={linkTo('task', task.id)} others={canChange ? ['logs', 'shell'] : ['logs']} current={tab} />
+      <Tabs base={linkTo('task', task.id)} others={tabs} current={tab} />
       <Problem text={state.error === '' ? error : ''} />
       {tab === '' && <Summary state={state} task={task} details={data} />}
       {tab === 'logs' && <Logs state={state} selection={{ task: task.id }} />}
