@@ -23,6 +23,7 @@ export const e2eOutsideCi = [
   'moving',
   'ci',
   'demo',
+  'dashboard-screens',
   'backups-upgrade',
   'kept-volumes',
   'partial-failures',
