@@ -463,6 +463,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
   });
 
   test('the list of volumes follows the command line, and a pruned volume is an event', async () => {
+    await expect.poll(async () => (await client.volumes.moves()).at(-1)?.Phase).toBe('done');
     await ok('volume create spare');
     await row('spare').waitFor();
     await ok('volume prune -a -f');
@@ -595,7 +596,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await click(page, 'link', 'Services');
     await sees(row(name), 'long.localhost');
     await screenshot(page, 'long-name');
-    expect.soft(await page.locator('.table').evaluate((table) => table.scrollWidth - table.clientWidth)).toBe(0);
+    expect(await page.locator('.table').evaluate((table) => table.scrollWidth - table.clientWidth)).toBe(0);
     await page.setViewportSize({ width: 375, height: 720 });
     await click(page, 'link', 'Overview');
     for (const part of ['Addresses', 'Recent changes']) await sees(region(page, part), name);
