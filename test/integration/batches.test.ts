@@ -232,6 +232,15 @@ test('the largest spec can be updated and rolled back, and a larger one that exi
   expect([get(0).revision, get(1).spec.Mode]).toEqual([3, { Replicated: { Replicas: 10 } }]);
 });
 
+test('the plan of a rollback may return to a larger spec that was stored before', async () => {
+  const { call, describeService, get, inflate } = await openStack(1, 80);
+  await inflate(0, 600_000);
+  const services = [{ id: get(0).id, spec: get(0).spec }];
+  await call('service.update', { id: 's0', version: get(0).meta.version, spec: describeService(0) });
+  await expect(call('plan.check', { services })).rejects.toThrow('may have 480 KiB');
+  expect((await call('plan.check', { services, restoredSecrets: [] })).services).toHaveLength(1);
+});
+
 /** Counts the objects that are read from the store and from transactions. */
 function countReads(): { count: number } {
   const reads = { count: 0 };
