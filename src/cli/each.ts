@@ -1,5 +1,6 @@
 import type { Context } from './context.ts';
 import { describeError } from './describe-error.ts';
+import { CliError } from './failure.ts';
 
 /**
  * Calls `act` for every argument. After an error, prints the error, sets the exit code to 1 and
@@ -14,7 +15,7 @@ export async function forEach(
     try {
       await act(arg);
     } catch (error) {
-      ctx.stderr.write(`${describeError(error)}\n`);
+      ctx.stderr.write(`${error instanceof CliError ? error.message : describeError(error)}\n`);
       ctx.fail(1);
     }
   }

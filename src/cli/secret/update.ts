@@ -9,6 +9,7 @@ import type { FileVersion } from '../../model/services/service.ts';
 import type { TaskSpec } from '../../model/spec.ts';
 import type { Context } from '../context.ts';
 import { printWarnings } from '../output/warnings.ts';
+import { adviseRepeat } from '../partial-change.ts';
 import { readData } from '../read-data.ts';
 import { isStalled } from '../service/wait/outcome.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from '../service/wait/progress.ts';
@@ -34,7 +35,9 @@ export function defineUpdate(command: Command, ctx: Context, kind: FileKind): vo
       const Templating = 'Templating' in Spec ? Spec.Templating : undefined;
       const kept = { Name: Spec.Name, Labels: Spec.Labels ?? {}, ...defined({ Templating }) };
       const earlier = await client.services.listUsers(kind, [Spec.Name]);
-      const updated = await files.roll(ID, Version.Index, { ...kept, Data: data.toString('base64') });
+      const updated = await files
+        .roll(ID, Version.Index, { ...kept, Data: data.toString('base64') })
+        .catch(adviseRepeat);
       printWarnings(ctx, updated);
       ctx.stdout.write(`${updated.ID}\n`);
       for (const service of updated.Services) ctx.stderr.write(`Updating service ${service}\n`);
@@ -45,7 +48,9 @@ export function defineUpdate(command: Command, ctx: Context, kind: FileKind): vo
         ({ Spec: spec }) => (usesVersion(spec, updated.ID) || updated.Services.includes(spec.Name)) && !isJobSpec(spec),
       );
       const stalled = users.filter((one) => isStalled(one) && !updated.Services.includes(one.Spec.Name));
-      printWarnings(ctx, { Warnings: stalled.map(describeStall) });
+      // A hold ends by itself unless a dependency has failed.
+      const stuck = stalled.filter(({ ServiceStatus }) => ServiceStatus?.Held?.HasFailed !== false);
+      printWarnings(ctx, { Warnings: stuck.map(describeStall) });
       const unconcerned = await listUnconcerned(client, stalled, { Kind: kind, Name: Spec.Name, ID: updated.ID });
       await waitForServices(
         ctx,

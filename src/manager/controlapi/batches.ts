@@ -6,6 +6,7 @@
 
 import { ClusterError, toClusterError } from '../../lib/errors.ts';
 import { Pace } from '../../lib/pace.ts';
+import { repeatAdvice } from '../../model/messages/control.ts';
 import type { Service } from '../../model/objects.ts';
 import { entryBytesMax, tooLarge } from '../store/codec.ts';
 import type { Store, Transaction } from '../store/port.ts';
@@ -81,7 +82,7 @@ export function createPause({ clock }: ControlApiOptions): () => Promise<void> |
 /** Returns a later batch's error. It is never `unavailable`, which says that nothing is done. */
 function explainInterruption(error: unknown): ClusterError {
   const { kind, message, details } = toClusterError(error);
-  const text = `${message}\nOnly a part of the change is made. The same command again does the rest.`;
+  const text = `${message}\nOnly a part of the change is made. ${repeatAdvice}`;
   return new ClusterError(kind === 'unavailable' ? 'deadline' : kind, text, { cause: error, details });
 }
 

@@ -1,5 +1,6 @@
 /** Commands on more services than one batch has, and what completes them after an interruption. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { ConnectionError, DaemonError } from '../../../src/client/errors.ts';
 import { ServicesClient } from '../../../src/client/services.ts';
 import { sleep } from '../../../src/lib/clock.ts';
 import { ClusterError } from '../../../src/lib/errors.ts';
@@ -129,3 +130,36 @@ test.each(['a lost connection', 'Ctrl-C'])(
     expect([(await rig.run(line)).code, rig.listRunning()]).toEqual([0, ['api:1', 'web:1']]);
   },
 );
+
+test('a stack command whose answer is lost says once how to complete it, and a refusal does not', async () => {
+  const rig = await Rig.open({ api: describeServer('api:1') });
+  const spy = vi.spyOn(ServicesClient.prototype, 'act');
+  onTestFinished(() => spy.mockRestore());
+  const fail = async (error: Error) => {
+    spy.mockRejectedValueOnce(error);
+    const { code, text } = await rig.run('stack stop -d shop');
+    expect(code).toBe(1);
+    return text;
+  };
+  const rest = 'The same command again does the rest.';
+  const cause = new ConnectionError('it broke', { sent: true });
+  expect(await fail(new ConnectionError('it broke\nDo not repeat it.', { sent: true, cause }))).toBe(
+    `Error: it broke\nThe change may be incomplete. ${rest}\n`,
+  );
+  expect(await fail(new DaemonError(504, 'it went away'))).toContain(`it went away\nThe change may be incomplete.`);
+  expect(await fail(new DaemonError(504, rest))).toBe(`Error response from daemon: ${rest}\n`);
+  expect(await fail(new DaemonError(400, 'no'))).toBe('Error response from daemon: no\n');
+});
+
+test('a repeated secret update does not warn of a hold that ends by itself', async () => {
+  const web = describeServer('web:1', { depends_on: { api: healthy }, ...files });
+  const rig = await Rig.open({ api: describeServer('api:1', files), web });
+  await rig.run('secret update -d shop_pw -', 'second');
+  expect(rig.getService('web').hold).toBeDefined();
+  const { code, text } = await rig.run('secret update -q shop_pw -', 'second');
+  expect([code, text, rig.listServing('web')]).toEqual([
+    0,
+    expect.not.stringContaining('WARNING'),
+    ['web:1 second plain'],
+  ]);
+});
