@@ -12,6 +12,7 @@ export const linuxOnly: readonly string[] = [
   'src/worker/containerd/health/probe-output.test.ts',
   'src/worker/logs/logs.test.ts',
   'src/worker/network/dns/names-part.test.ts',
+  'src/worker/storage/drafts.test.ts',
   'src/worker/storage/volumes.test.ts',
   'src/worker/system/files.test.ts',
   'src/worker/system/run.test.ts',
