@@ -134,6 +134,10 @@ test.each([...modes, ['service that is tried again', {}]])(
     const { scene, services, environment, deploy, run, listStarted, failMigration } = await openShop(mode);
     await failMigration();
     await run('stack rollback shop');
+    for (const list of ['service ls', 'stack ls']) {
+      expect(await scene.sh(list)).toContain(' cancelled');
+      expect(await scene.sh(`${list} --format json`)).toMatch(/"Update":"[^"]*taken back/);
+    }
     services.api.image = 'app:1';
     environment.WORD = 'two';
     expect(await deploy()).toContain('its release was rolled back');
