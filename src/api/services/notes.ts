@@ -5,7 +5,7 @@ import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { minuteText } from '../../lib/text.ts';
 import type { Service } from '../../model/objects.ts';
 import { autoscaleOf, cpuLimitOf } from '../../model/schedules/autoscale.ts';
-import { lapseText, runText } from '../../model/schedules/runs.ts';
+import { missedRunsText, runText } from '../../model/schedules/runs.ts';
 import { nextRunOf } from '../../model/schedules/schedule.ts';
 import { ownLabels } from '../../model/services/labels.ts';
 import { isOnNode } from '../../tasks/task.ts';
@@ -33,7 +33,7 @@ function scheduleNotes(service: Service): string[] {
   return [
     `schedule ${when}: ${next === undefined ? 'suspended' : `the next run is due ${minuteText(next)}`}`,
     ...runs.slice(-1).map(runText),
-    ...(lapse === undefined ? [] : [lapseText(lapse)]),
+    ...(lapse === undefined ? [] : [missedRunsText(lapse)]),
   ];
 }
 

@@ -10,7 +10,7 @@ export const runOutcomes = ['succeeded', 'failed', 'replaced', 'stopped', 'skipp
 export type RunOutcome = (typeof runOutcomes)[number];
 
 export interface RunEnd {
-  readonly outcome: Exclude<RunOutcome, Lapse['outcome']>;
+  readonly outcome: Exclude<RunOutcome, MissedRuns['outcome']>;
   readonly exitCode?: number;
   readonly reason?: string;
 }
@@ -30,7 +30,7 @@ export interface Run {
 }
 
 /** Due times that got no run. */
-export interface Lapse {
+export interface MissedRuns {
   readonly outcome: 'skipped' | 'missed';
   /** The last of these due times. */
   readonly dueAt: number;
@@ -49,7 +49,7 @@ export interface ScheduleStatus {
   /** Oldest first. Only the last one can still be going. */
   readonly runs: readonly Run[];
   /** The latest lapse. The next run clears it. */
-  readonly lapse?: Lapse;
+  readonly lapse?: MissedRuns;
   /** The job is stopped. Due times count again from when the job is started. */
   readonly suspended?: true;
   /**
@@ -79,7 +79,7 @@ export function withRun(status: ScheduleStatus, run: Run): ScheduleStatus {
   return { ...rest, runs: [...runs, run].slice(-runsMax) };
 }
 
-export function withLapse(status: ScheduleStatus, lapse: Lapse): ScheduleStatus {
+export function withMissedRuns(status: ScheduleStatus, lapse: MissedRuns): ScheduleStatus {
   return { ...status, lapse, counts: counted(status, lapse.outcome, lapse.count) };
 }
 
@@ -92,7 +92,7 @@ export function runText({ iteration, dueAt, end }: Run): string {
   return `run ${iteration} (${cause}) ${end?.outcome ?? 'started'}${end?.reason ? `: ${end.reason}` : ''}`;
 }
 
-export function lapseText({ outcome, dueAt, count, reason }: Lapse): string {
+export function missedRunsText({ outcome, dueAt, count, reason }: MissedRuns): string {
   return `${outcome} ${count === 1 ? 'the run' : `${count} runs, the last one`} due ${minuteText(dueAt)}: ${reason}`;
 }
 
@@ -104,5 +104,5 @@ export function runProblemOf(
   const ended = runs.findLast(({ end }) => end?.outcome === 'failed' || end?.outcome === 'succeeded');
   if (ended?.end?.outcome === 'failed') return { Outcome: 'failed', Message: runText(ended) };
   if (lapse === undefined || (lapse.outcome === 'skipped' && openRun(status) === undefined)) return undefined;
-  return { Outcome: lapse.outcome, Message: lapseText(lapse) };
+  return { Outcome: lapse.outcome, Message: missedRunsText(lapse) };
 }

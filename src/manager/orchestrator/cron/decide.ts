@@ -5,7 +5,14 @@
  */
 
 import type { JobStatus, Service } from '../../../model/objects.ts';
-import { openRun, type Run, type ScheduleStatus, withEnd, withLapse, withRun } from '../../../model/schedules/runs.ts';
+import {
+  openRun,
+  type Run,
+  type ScheduleStatus,
+  withEnd,
+  withMissedRuns,
+  withRun,
+} from '../../../model/schedules/runs.ts';
 import { dueTimesOf, nextDue } from '../../../model/schedules/schedule.ts';
 import { jobStatusWith } from '../../../model/services/job.ts';
 import { ownLabels } from '../../../model/services/labels.ts';
@@ -95,10 +102,10 @@ function serve(status: ScheduleStatus, context: Context): ScheduleStatus {
   for (let due = first; due < dueAt && count < missedMax; due = next(due)) count += 1;
   const moved = { ...status, after: dueAt };
   const reason = whyTooLate(dueAt, context);
-  if (reason !== undefined) return withLapse(moved, { outcome: 'missed', dueAt, count: count + 1, reason });
+  if (reason !== undefined) return withMissedRuns(moved, { outcome: 'missed', dueAt, count: count + 1, reason });
   const served = begin({ ...moved, served: withDue(status.served, dueAt, dueAfter) }, dueAt, context);
   if (count === 0) return served;
-  return withLapse(served, { outcome: 'missed', dueAt: lastDue(next, first, dueAt - 1), count, reason: noLeader });
+  return withMissedRuns(served, { outcome: 'missed', dueAt: lastDue(next, first, dueAt - 1), count, reason: noLeader });
 }
 
 const noLeader = 'the cluster had no leader, or its clock jumped';
@@ -113,7 +120,7 @@ function whyTooLate(dueAt: number, { service, view, now, dueAfter }: Context): s
 function begin(status: ScheduleStatus, dueAt: number, { service, now }: Context): ScheduleStatus {
   const going = openRun(status);
   if (going !== undefined && ownLabels.runOverlap.read(service.spec.Labels) === 'skip')
-    return withLapse(status, {
+    return withMissedRuns(status, {
       outcome: 'skipped',
       dueAt,
       count: 1,
