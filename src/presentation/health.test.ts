@@ -23,7 +23,7 @@ test.each([
 
 test.each([
   ['has completed', { done: 1 }, 6],
-  ['was taken back', { isSetAside: true }, 6],
+  ['was cancelled', { isCancelled: true }, 6],
   ['is stopped', { done: 1, desired: 0 }, 6],
   ['has failed', {}, 7],
 ])('a stack counts its tasks when its migration %s', (_, change, desired) => {

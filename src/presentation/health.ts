@@ -43,7 +43,7 @@ export function serviceStatus(service: ServiceRow): Status {
   if (stopped) return { level: 'idle', text: 'Stopped' };
   if (worst?.level === 'critical') return { level: 'critical', text: mode === 'job' ? 'Failed' : 'Down' };
   if (worst !== undefined) return problemStatus(worst);
-  if (service.isSetAside) return { level: 'idle', text: 'Cancelled' };
+  if (service.isCancelled) return { level: 'idle', text: 'Cancelled' };
   if (schedule !== undefined && schedule.Runs[0]?.Outcome !== 'running') return { level: 'idle', text: 'Scheduled' };
   if (schedule === undefined && running === 0 && done > 0 && done >= desired)
     return { level: 'idle', text: 'Complete' };
@@ -69,8 +69,8 @@ export function replicasText({ mode, running, desired, done, schedule }: Service
 /** Counts the tasks of a stack. Jobs, and slots that have completed for good, need not run. */
 export function countStackTasks(services: readonly ServiceRow[]): Pick<ServiceRow, 'running' | 'desired'> {
   const total = { running: 0, desired: 0 };
-  for (const { mode, isSetAside, running, desired, done } of services) {
-    if (mode === 'job' || isSetAside) continue;
+  for (const { mode, isCancelled, running, desired, done } of services) {
+    if (mode === 'job' || isCancelled) continue;
     const completed = Math.max(0, done - running);
     total.running += running;
     total.desired += Math.max(0, desired - completed);

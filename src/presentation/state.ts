@@ -50,7 +50,7 @@ export interface ServiceRow {
   readonly canRollBack: boolean;
   readonly stopped?: true;
   /** The service is a migration whose release was rolled back. */
-  readonly isSetAside?: true;
+  readonly isCancelled?: true;
   readonly schedule?: ApiSchedule;
   /** The CPU limit of each task, in cores. */
   readonly cpuLimit?: number;
