@@ -23,6 +23,7 @@ test('a sentence gets a capital, but a name, an image or a URL at its start does
   for (const text of ['app_db.1 waits', 'nginx:1.27 is missing', 'http://a.localhost is down'])
     expect(asSentence(text)).toBe(text);
   expect(asSentence('ledger is stopped', 'ledger')).toBe('ledger is stopped');
+  expect(asSentence('job job: missed a run', 'job')).toBe('Job job: missed a run');
 });
 
 test('a size takes the next unit at each power of its base', () => {

@@ -19,11 +19,12 @@ export function printableText(text: string): string {
 
 /**
  * Capitalizes the text, unless it begins with a URL or a name such as `app_db.1`. A plain word is
- * kept only if it is `name`.
+ * kept only if it is `name`, and not the noun before that name, as in `job job`.
  */
 export function asSentence(text: string, name?: string): string {
-  if (/^[a-z]+/.exec(text)?.[0] === name) return text;
-  return text.replace(/^[a-z](?=[a-z]*[,:]?\s)/, (first) => first.toUpperCase());
+  const [first, second] = text.split(/[\s,:]+/, 2);
+  if (first === name && second !== name) return text;
+  return text.replace(/^[a-z](?=[a-z]*[,:]?\s)/, (letter) => letter.toUpperCase());
 }
 
 /** Quotes, escapes and truncates text for use in a message. */
