@@ -34,9 +34,13 @@ const views = [
   'service explain shop_db',
   'stack history shop',
   'node ls',
+  'volume ls',
   'route ls',
   'info',
 ];
+
+/** The simulated managers run no agent, so the lists that ask every node miss them. */
+const expected = /^ADVICE: .*backup|node m\d does not answer/;
 
 test('a site with a database goes live, takes a bad release and is rolled back, and lacks only backups', async () => {
   const scene = await Scene.make();
@@ -52,10 +56,12 @@ test('a site with a database goes live, takes a bad release and is rolled back, 
   };
   const expectCalm = async () => {
     for (const view of views)
-      expect(
-        listWarnings(await scene.sh(view)).filter((line) => !/^ADVICE: .*backup/.test(line)),
-        view,
-      ).toEqual([]);
+      expect
+        .soft(
+          listWarnings(await scene.sh(view)).filter((line) => !expected.test(line)),
+          view,
+        )
+        .toEqual([]);
     expect(scene.listProblems().map(({ code }) => code)).toEqual(['no-backups']);
   };
   for (const name of ['api_key', 'db_password']) write(`${name}.txt`, 'first');
