@@ -84,6 +84,8 @@ describe('what the allocator will lack is said at once', () => {
       /^WILL FAIL \(1 of 1\): service app_c cannot start in full: network app_n has 5 addresses, .* need 7: .*\n$/,
     );
     expect((await run('service', 'scale', '-d', 'app_a=9')).stderr).toContain('need 14');
+    const changed = await run('service', 'update', '-d', '--env-add', 'A=1', 'app_a');
+    expect(changed).toMatchObject({ code: 0, stderr: '' });
   });
 
   test.each([

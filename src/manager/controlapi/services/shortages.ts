@@ -6,6 +6,7 @@
 import { plural } from '../../../lib/text.ts';
 import { clusterNetworkOf } from '../../../model/cluster/labels.ts';
 import { replicasOf } from '../../../model/defaults.ts';
+import { sameSpec } from '../../../model/equal.ts';
 import { Ring } from '../../../model/networks/address-ring.ts';
 import { dynamicPorts, isPseudoNetwork, networksOf } from '../../../model/networks/network.ts';
 import type { Network, NetworkSubnet, Service } from '../../../model/objects.ts';
@@ -109,6 +110,20 @@ export class Shortages {
     this.#sums.set(key, { count, total });
     return total;
   }
+}
+
+/**
+ * Lists the shortages that one write may bring. An update that asks for the same addresses and
+ * ports brings none, and so need not add up all services: Docker's deploy updates each of its own.
+ */
+export function listNewShortages(view: ClusterView, spec: ServiceSpec, before: ServiceSpec | undefined): string[] {
+  const pickNeeds = ({ Mode, EndpointSpec, TaskTemplate: { Networks, Placement } }: ServiceSpec): object => ({
+    Mode,
+    EndpointSpec,
+    Networks,
+    Constraints: Placement?.Constraints,
+  });
+  return before !== undefined && sameSpec(pickNeeds(before), pickNeeds(spec)) ? [] : new Shortages(view).list(spec);
 }
 
 /**
