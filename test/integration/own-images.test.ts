@@ -9,6 +9,7 @@ import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { contextArchive } from '../../src/cli/endpoint/docker-context.ts';
 import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
+import { ImagesClient } from '../../src/client/images/images.ts';
 import { type Client, createClient } from '../../src/client/index.ts';
 import { configOf, hexOf, savedFiles, tarOf } from '../../src/client/testing/archives.ts';
 import { createCalls } from '../../src/dashboard/calls.ts';
@@ -228,6 +229,18 @@ describe('stack deploy', () => {
     await ok(`image load -i ${own}.tar --name kept/web`);
     await ok('stack deploy --detach=false kept');
     expect([await imageOf('kept_web'), await ok('stack ps -q kept')]).toEqual([image, tasks]);
+  });
+
+  test("a build and a diff read no other stack's image", async () => {
+    await build('stranger', 'strange');
+    await build('narrow', 'first');
+    const spy = vi.spyOn(ImagesClient.prototype, 'listKept');
+    onTestFinished(() => spy.mockRestore());
+    const listRead = async () => (await Promise.all(spy.mock.results.map(({ value }) => value))).flat();
+    await build('narrow', 'second');
+    compose({ web, other: { ...web, image: 'narrow/web' } });
+    await cli('stack diff narrow');
+    expect(new Set((await listRead()).flatMap(({ names }) => names))).toEqual(new Set(['narrow/web:latest']));
   });
 
   test('without --build, a stack that was removed starts on its last build, unless that is gone too', async () => {

@@ -119,6 +119,36 @@ describe('answers with 5xx', () => {
     expect(scene.found('route-failing')).toBeDefined();
   });
 
+  test.each([
+    [99, 50, []],
+    [100, 5, []],
+    [100, 6, ['route-failing']],
+  ])('are judged at their limits: %i answers with %i errors', async (answers, errors, faults) => {
+    const { scene, proxies, listFaults } = await serve();
+    proxies.traffic = [[answers - errors, errors]];
+    await scene.world.pass(10_000);
+    proxies.traffic = [];
+    await scene.world.pass(40_000);
+    expect(listFaults()).toEqual(faults);
+  });
+
+  test('roll no stack back, and neither does an earlier kill for lack of memory', async () => {
+    const { scene, proxies, listFaults } = await serve();
+    const deploy = (image: string) => {
+      const web = { image, 'x-routes': ['a.test:80,tls=internal'], deploy: { replicas: 2 } };
+      const line = 'stack deploy --resolve-image never --rollback-on-failure -c - app';
+      return scene.shell.ok(line, JSON.stringify({ services: { web } }));
+    };
+    await scene.sh('service update -d --route-rm a.test web');
+    await deploy('good');
+    scene.killForMemory('app_web');
+    proxies.traffic = [[72, 28]];
+    await scene.waitFor('it is found', () => scene.found('route-failing'));
+    await deploy('other');
+    const { Image } = scene.view.serviceByName('app_web').spec.TaskTemplate.ContainerSpec;
+    expect([Image, listFaults().sort()]).toEqual(['other:latest', ['out-of-memory', 'route-failing']]);
+  });
+
   test('are left out beside a crash loop', async () => {
     const { scene, proxies, listFaults } = await serve();
     proxies.traffic = [[72, 28]];
