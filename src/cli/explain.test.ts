@@ -148,7 +148,7 @@ describe('explain', () => {
 describe('--dry-run', () => {
   test('of a create posts the spec to a path of its own and shows where tasks would go', async () => {
     const { stdout, stderr, code } = await daemon.run(['service', 'create', '--dry-run', '--no-resolve-image', 'x']);
-    expect([code, stderr]).toEqual([0, 'mind this\n']);
+    expect([code, stderr]).toEqual([0, 'WARNING: mind this\n']);
     expect(stdout).toMatchInlineSnapshot(`
       "Dry run, nothing was changed. Tasks: 1 new, 1 replaced, 1 kept, 0 removed
       TASK      NODE

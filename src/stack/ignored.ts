@@ -51,7 +51,7 @@ export function isOnlyNamed(key: IgnoredKey): boolean {
 
 export function ignoredFindings({ path, name }: IgnoredKey): readonly Finding[] {
   const key = path.at(-1) ?? '';
-  const meant = findMeantKey(key);
+  const meant = findSwappedKey(key);
   if (meant === undefined)
     return [consequences.get(name) ?? []]
       .flat()
@@ -60,14 +60,22 @@ export function ignoredFindings({ path, name }: IgnoredKey): readonly Finding[] 
 }
 
 /**
- * Finds our key of which `key` is a slip: one wrong letter after the first, or two swapped ones.
- * Any name may follow `x-`, and `x-notes` is only two letters away from `x-routes`.
+ * Finds our key that `key` is, or from which it differs by one letter. With another first letter,
+ * as in `x-count` beside `x-mount`, it is another word.
  */
 export function findMeantKey(key: string): string | undefined {
+  const alike = Object.keys(ownKeys).filter((own) => own.startsWith(key.slice(0, 3).toLowerCase()));
+  return suggestion(key, alike, 1);
+}
+
+/**
+ * Finds our key from which `key` differs by two swapped letters. Other keys that are two letters
+ * away, such as `x-notes` from `x-routes`, are names of the user's own.
+ */
+export function findSwappedKey(key: string): string | undefined {
   const sortLetters = (word: string): string => [...word].sort().join('');
-  const alike = Object.keys(ownKeys).filter((own) => own.slice(0, 3) === key.slice(0, 3).toLowerCase());
-  const anagrams = alike.filter((own) => sortLetters(own) === sortLetters(key));
-  return suggestion(key, alike, 1) ?? suggestion(key, anagrams);
+  const anagrams = Object.keys(ownKeys).filter((own) => sortLetters(own) === sortLetters(key));
+  return suggestion(key, anagrams);
 }
 
 /** Describes a key that stands for our key `meant`, but is misspelt or in the wrong place. */

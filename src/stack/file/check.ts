@@ -6,7 +6,7 @@ import { messageOf } from '../../lib/errors.ts';
 import { isRecord } from '../../lib/record.ts';
 import { suggestion } from '../../lib/suggestion.ts';
 import type { IgnoredKey } from '../ignored.ts';
-import { describeMisplaced, findMeantKey } from '../ignored.ts';
+import { describeMisplaced, findMeantKey, findSwappedKey } from '../ignored.ts';
 import type { Data } from './document.ts';
 import type { Refuse } from './location.ts';
 import { at, atOnce, attempt, type Path, PathError } from './location.ts';
@@ -158,10 +158,12 @@ function conformKey(
     return conform(item, known, inner);
   }
   if (key.startsWith('x-')) {
+    // Keys at the top hold YAML anchors, under any name.
+    if (position.path.length === 0) return undefined;
     const meant = findMeantKey(key);
-    if (meant === undefined) return undefined;
-    if (position.path.length > 0) return ignore();
-    throw new PathError(inner.path, ` ${describeMisplaced(meant)}, or give the key another name`);
+    if (meant !== undefined)
+      throw new PathError(inner.path, ` ${describeMisplaced(meant)}, or give the key another name`);
+    return findSwappedKey(key) === undefined ? undefined : ignore();
   }
   if (!shape.open)
     throw new PathError(inner.path, `: Additional property ${key} is not allowed${adviseOnKey(key, shape)}`);
