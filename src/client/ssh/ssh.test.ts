@@ -76,8 +76,8 @@ test('large uploads and downloads pass each other', async () => {
   const { client, server } = await setUp(fakeSsh);
   const text = 'a'.repeat(4 * 2 ** 20);
   server.removeAllListeners('request').on('request', (request, response) => request.pipe(response));
-  const echoes = await Promise.all([1, 2, 3, 4].map(() => client.checkPlan(text)));
-  expect(echoes.filter((echo) => echo === text).length).toBe(4);
+  const echoes = await Promise.all([1, 2, 3, 4].map(() => client.checkPlan({ text })));
+  expect(echoes.filter((echo) => echo.text === text).length).toBe(4);
 });
 
 test.each([
