@@ -43,6 +43,19 @@ test('a rotation does not begin the wait of a new image for its migration again'
   expect(rig.listServing('api')).toEqual(['api:2 second']);
 });
 
+test('a typo that crashes only after its command has given up has its way back in the problems', async () => {
+  const rig = await Rig.open(describeShop({ failure_action: 'rollback', order: 'stop-first' }));
+  rig.refuse('typo', 'api', 'web');
+  await rig.update('api', '-d --image api:2');
+  const { code, text } = await rig.run(updatePassword, 'typo');
+  expect([code, rig.listServing('api')], text).toEqual([1, ['api:1 first']]);
+  expect(text).toContain('the cluster keeps trying');
+  await rig.world.pass(30_000);
+  expect(rig.listServing('api')).toEqual([]);
+  for (const line of rig.listAdvised()) await rig.run(line.replace('tscluster ', ''));
+  expect([rig.listServing('api'), rig.listServing('web')]).toEqual([['api:1 first'], ['web:1 first']]);
+});
+
 describe("the manual's table of secrets in a rollback", () => {
   test.each([
     ['web:2', 'second', 'stack rollback shop', 'web:1 second', kept],
@@ -115,6 +128,21 @@ describe('a rollback of code gives up the content that has crashed', () => {
     const { text } = await rig.run('stack rollback shop');
     expect(rig.listServing('web')).toEqual(['web:1 second plain']);
     expect(text).toMatch(new RegExp(`${kept} secret shop_pw\n.*${givenUp} config shop_site`, 's'));
+  });
+
+  test.each([
+    ['secret came back and has served', updatePassword, [], 'web:1 first plain'],
+    ['config came back and has served', updateSite, [], 'web:1 first plain'],
+    ['secret came back but is revoked', updatePassword, ['web'], 'web:1 second plain'],
+  ])("for the last that has served, if the deploy's own %s", async (_, update, refusers, serving) => {
+    const rig = await openWeb({ secrets: ['pw'], configs: ['site'] });
+    await rig.deploy({ web: 'web:2' });
+    await rig.run(update, 'second');
+    rig.refuse('first', ...refusers);
+    await rig.deploy();
+    await rig.run(update, 'typo');
+    const { code, text } = await rig.run('stack rollback --to 1 shop');
+    expect([code, rig.listServing('web')], text).toEqual([0, [serving]]);
   });
 
   test.each([false, true])('in a dependant too, for the last good content (stopped: %s)', async (isStopped) => {
