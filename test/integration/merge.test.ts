@@ -71,8 +71,9 @@ async function read(files: readonly string[]): Promise<Map<string, unknown>> {
     container.Mounts?.sort((a, b) => a.Target.localeCompare(b.Target));
     container.Hosts = asSet(container.Hosts ?? []);
     spec.TaskTemplate.Resources = { Limits: {}, Reservations: {}, ...Resources };
-    // Compose prints a list with conditions, and only conditions give this label.
+    // Compose prints a list with conditions, which give another label. `waits` compares them.
     delete spec.Labels['tscluster.depends-on'];
+    delete spec.Labels['stack.tscluster.stops-before'];
     const waits = Array.isArray(needs)
       ? Object.fromEntries(needs.map((name) => [name, { condition: 'service_started', required: true }]))
       : Object.fromEntries(Object.entries(needs).map(([name, need]) => [name, { required: true, ...need }]));
