@@ -31,8 +31,6 @@ services:
         done
     networks:
       - front
-    deploy:
-      replicas: 1
 
 networks:
   front:

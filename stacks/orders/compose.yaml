@@ -22,7 +22,7 @@ services:
     tmpfs: [/tmp]
     deploy:
       replicas: 2
-      update_config: { order: start-first, failure_action: rollback }
+      update_config: { failure_action: rollback }
 
   # `files` and `worker` share a folder, and so a node. `web` has no volume, and runs anywhere.
   files:
