@@ -107,6 +107,7 @@ const rules = {
   'open-database': warning,
   'open-port': warning,
   'open-route': warning,
+  /** Two stacks share a route's host. The problem with this code is another fact. */
   'shared-host': warning,
   'pruned-route': warning,
   interruption: warning,

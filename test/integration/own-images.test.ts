@@ -319,6 +319,28 @@ describe('what runs is what was meant', () => {
     expect(await imageOf('notes_worker')).toBe(bad);
   });
 
+  test('a tag that was never built is refused, unless the file names its registry or the service runs it', async () => {
+    const name = (image: string) => compose({ web: { ...web, image } });
+    name('typo/app:hub');
+    await ok('stack deploy -d typo');
+    name('typo/app:c1');
+    const built = await build('typo-trial', 'c1');
+    name('typo/app:hub');
+    await ok('stack deploy -d typo');
+    name('typo/app:c2');
+    for (const flag of ['-d', '--dry-run', '--resolve-image never'])
+      expect(await cli(`stack deploy ${flag} typo`)).toMatchObject(
+        failure(/services.web names typo\/app:c2, but the cluster has only builds with other tags/),
+      );
+    expect(await imageOf('typo_web')).toMatch(/^typo\/app:hub/);
+    expect(await cli('stack diff typo')).toMatchObject({ code: 1, stdout: expect.stringContaining('typo/app:c2') });
+    name('docker.io/typo/app:c2');
+    await ok('stack deploy -d typo');
+    name('typo/app:c1');
+    await ok('stack deploy -d typo');
+    expect(await imageOf('typo_web')).toBe(built);
+  });
+
   test('a build under a tag of its own goes to production without a warning, until that tag moves', async () => {
     for (const tag of ['c1', 'c2']) {
       compose({ web: { ...web, image: `acme/app:${tag}` } });

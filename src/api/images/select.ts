@@ -3,7 +3,7 @@
 import type { Clock } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import type { ClusterImageRow } from '../../model/messages/cluster-images.ts';
-import { digestIn, tagOf } from '../../model/releases/image-pin.ts';
+import { digestIn, getRepository } from '../../model/releases/image-pin.ts';
 import { canonicalName, parseImageReference, shownImageName } from '../../model/values/image-reference.ts';
 import { type Filters, untilFilter } from '../filters.ts';
 import { patternMatcher, wildcardPattern } from '../patterns.ts';
@@ -80,7 +80,6 @@ export function selectAlike(
   rows: readonly ClusterImageRow[],
   references: readonly string[],
 ): readonly ClusterImageRow[] {
-  const getRepository = (reference: string): string => tagOf(reference).replace(/:[^/:]*$/, '');
   const [digests, repositories] = [new Set(references.map(digestIn)), new Set(references.map(getRepository))];
   return rows.filter(
     ({ digest, repository, names, standsFor = [] }) =>

@@ -15,6 +15,11 @@ export function tagOf(image: string): string {
   }
 }
 
+/** Returns the canonical name without its tag and digest. */
+export function getRepository(image: string): string {
+  return tagOf(image).replace(/:[^/:]*$/, '');
+}
+
 /** Whether the name begins with the host of a registry. An invalid name does not. */
 export function hasRegistryHost(image: string): boolean {
   try {
