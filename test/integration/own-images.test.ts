@@ -393,6 +393,18 @@ describe('what runs is what was meant', () => {
     expect(revisions.map((one) => one.commit)).toEqual([first, `${second}-dirty`, first, '']);
   });
 
+  test('a deploy that promotes the image of another stack has its commit', async () => {
+    compose({ web: { ...web, image: 'promoted/web:1' } });
+    initGit();
+    const built = commit();
+    await build('tried', 'one');
+    await ok('stack deploy -d live');
+    await ok('stack rm tried');
+    expect(await ok('stack history --format {{.Commit}} live')).toBe(built);
+    expect(await ok('service inspect -f {{.TsCluster.Deployed.Commit}} live_web')).toContain(built);
+    await ok('stack rm live');
+  });
+
   test("a secret's file in the context gets a warning, until the file that the builder reads has its line", async () => {
     const secrets = { key: { file: 'key.txt' }, outside: { file: '../outside.txt' } };
     for (const { file } of Object.values(secrets)) write(file, 'x');
