@@ -405,6 +405,17 @@ describe('what runs is what was meant', () => {
     await ok('stack rm live');
   });
 
+  test.each([
+    ['TARGETARCH TARGETOS TARGETPLATFORM', []],
+    ['TARGETOS TYPO', ['[Warning] one or more build args were not consumed: [TYPO]']],
+  ])("podman's warning of the unused arguments %s names only the user's", async (names, warnings) => {
+    const steps = `echo 'STEP 1/1: ü'; echo '[Warning] one or more build args were not consumed: [${names}]';`;
+    write('bin/podman', docker.replace('build*)', `build*) ${steps}`));
+    const output = await ok('stack deploy --build --builder podman --dry-run unused');
+    expect(output).toContain('STEP 1/1: ü\n');
+    expect(output.match(/.*Warning.*/g) ?? []).toEqual(warnings);
+  });
+
   test("a secret's file in the context gets a warning, until the file that the builder reads has its line", async () => {
     const secrets = { key: { file: 'key.txt' }, outside: { file: '../outside.txt' } };
     for (const { file } of Object.values(secrets)) write(file, 'x');

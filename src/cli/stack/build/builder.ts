@@ -150,21 +150,37 @@ async function buildAndSave(
   return saved.ok ? undefined : `${builder.name} did not save the image: ${saved.output.trim()}`;
 }
 
+/**
+ * Takes the arguments of the platform out of a warning about unused ones. For `--platform`, buildah
+ * 1.28 sets them itself, and then warns of them after each build.
+ */
+function dropPlatformArguments(chunk: Buffer): Buffer {
+  const warning = /(\[Warning\] one or more build args were not consumed: )\[(.*)\]\n/g;
+  // Unlike UTF-8, Latin-1 keeps the bytes of a character that the chunk's end has split.
+  const text = chunk.toString('latin1').replace(warning, (_all, start: string, list: string) => {
+    const names = list.split(' ').filter((name) => !/^TARGET(ARCH|OS|PLATFORM|VARIANT)$/.test(name));
+    return names.length === 0 ? '' : `${start}[${names.join(' ')}]\n`;
+  });
+  return Buffer.from(text, 'latin1');
+}
+
 function run(
-  { name, env }: Pick<Builder, 'name' | 'env'>,
+  { name, env, dialect }: Pick<Builder, 'name' | 'env'> & Partial<Builder>,
   args: readonly string[],
   { limitMs, progress, stdout }: { limitMs?: number; progress?: Output | undefined; stdout?: number },
 ): Promise<{ readonly ok: boolean; readonly output: string }> {
   // On a terminal, a builder draws its own progress.
   const shown = progress?.isTTY === true ? process.stderr.fd : 'pipe';
   const signal = limitMs === undefined ? undefined : AbortSignal.timeout(limitMs);
-  const child = spawn(name, args, { env, stdio: ['ignore', stdout ?? shown, shown], signal });
+  // buildah draws on standard error, and prints the false warning among its steps.
+  const steps = dialect === 'buildah' ? 'pipe' : shown;
+  const child = spawn(name, args, { env, stdio: ['ignore', stdout ?? steps, shown], signal });
   let output = '';
   const take = (chunk: Buffer) => {
     if (progress === undefined) output = `${output}${chunk.toString()}`.slice(-outputCharsMax);
     else progress.write(chunk);
   };
-  child.stdout?.on('data', take);
+  child.stdout?.on('data', (chunk: Buffer) => take(dropPlatformArguments(chunk)));
   child.stderr?.on('data', take);
   return new Promise((done) => {
     child.once('error', (error) => {
