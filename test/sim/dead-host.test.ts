@@ -37,5 +37,7 @@ test('doctor and the chat name the outage and its start before they offer to rem
   for (const text of [shown, piped, scene.messages[0]]) expect(text).toMatch(order);
   expect(shown).toContain('(it is down)\n  It began about a minute ago\n');
   expect(scene.messages[0]).toContain(`critical: node a1 is down\nsince ${minuteText(since)}\n`);
-  expect(piped).toMatch(/\n\[volumes\] db\.1 .*\n {2}a1# systemctl start tscluster\n\n\[nodes\] node a1 is down\. /);
+  expect(piped).toMatch(
+    /\nCritical:\n\[volumes\] db\.1 .*\n {2}a1# systemctl start tscluster\n\n\[nodes\] node a1 is down\. /,
+  );
 });
