@@ -70,8 +70,9 @@ test('a host that is too slow is probed once for each growth of the heap', async
 });
 
 /**
- * Leaves garbage in the old generation, and prints what a collection frees. Also prints the work of
- * a collection and of the probe, by a clock of CPU time, which other processes do not slow down.
+ * Leaves garbage in the old generation, and prints what a collection frees and what steady work then
+ * adds. Also prints the work of a collection and of the probe, by a clock of CPU time, which other
+ * processes do not slow down.
  */
 const program = `
 const { tuneV8 } = await import(${JSON.stringify(new URL('v8-flags.ts', import.meta.url))});
@@ -89,12 +90,17 @@ realHeap.collect();
 const takenMs = realClock.monotonic() - began;
 tasks.length = 1000;
 realHeap.collect();
-process.stdout.write(JSON.stringify({ freedBytes: before - realHeap.measureBytes(), share: takenMs / predictedMs }));`;
+const atRest = realHeap.measureBytes();
+for (let line = 0; line < 2_000_000; line++) tasks[0] = { line, text: [line] };
+const grownBytes = realHeap.measureBytes() - atRest;
+process.stdout.write(JSON.stringify({ freedBytes: before - atRest, grownBytes, share: takenMs / predictedMs }));`;
 
 test("with the daemon's flags, a collection gives old garbage back, and the probe predicts its work", async () => {
   const args = ['--import', 'tsx', '--input-type=module', '-e', program];
-  const { freedBytes, share } = JSON.parse((await promisify(execFile)(process.execPath, args)).stdout);
+  const { freedBytes, grownBytes, share } = JSON.parse((await promisify(execFile)(process.execPath, args)).stdout);
   expect(freedBytes).toBeGreaterThan(15e6);
+  // Short-lived garbage, such as lines of logs, would otherwise cause a collection at every look.
+  expect(grownBytes).toBeLessThan(2e6);
   // A ratio on one host, so its speed does not matter.
   expect(share).toBeLessThan(10);
 });
