@@ -91,7 +91,7 @@ const takenMs = realClock.monotonic() - began;
 tasks.length = 1000;
 realHeap.collect();
 const atRest = realHeap.measureBytes();
-for (let line = 0; line < 2_000_000; line++) tasks[0] = { line, text: [line] };
+for (let line = 0; line < 2_000_000; line++) tasks[line % 1000] = { line, text: [line] };
 const grownBytes = realHeap.measureBytes() - atRest;
 process.stdout.write(JSON.stringify({ freedBytes: before - atRest, grownBytes, share: takenMs / predictedMs }));`;
 
