@@ -22,7 +22,7 @@ check_host() {
   [ -d "$source" ] || fail 'run the install.sh of an unpacked archive'
   [ ! -e /usr/lib/tscluster/node ] || fail 'the Debian package is installed: upgrade it with apt-get'
   "$source/lib/tscluster/node" --version >/dev/null ||
-    fail 'this archive needs Linux on @ARCH@ with glibc 2.28 or newer, and libstdc++'
+    fail 'this archive needs Linux on @ARCH@ with glibc 2.28 or newer, libstdc++ and libatomic'
   missing=
 # shellcheck disable=SC2043 # packaging fills in the list
   for program in @PROGRAMS@; do

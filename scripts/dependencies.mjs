@@ -8,8 +8,7 @@ function fail(text) {
   process.exit(1);
 }
 
-const [major, minor] = process.versions.node.split('.').map(Number);
-if (major < 20 || (major === 20 && minor < 19)) fail(`Node.js 20.19 or newer is needed, this is ${process.version}`);
+if (Number.parseInt(process.versions.node, 10) < 26) fail(`Node.js 26 or newer is needed, this is ${process.version}`);
 if (process.platform === 'win32') fail('tscluster does not build on Windows itself: use WSL (wsl --install)');
 
 process.chdir(fileURLToPath(new URL('..', import.meta.url)));

@@ -26,8 +26,8 @@ const wanted = programs.filter(({ name, use }) =>
     ? neededForDemo.includes(name)
     : !['peer', 'guests', 'arm64', 'apps'].includes(use) || process.argv.includes(use),
 );
-/** They have no program to look for. The newest Node.js needs the first, and two clients of the API the second. */
-const peerLibraries = ['libatomic1', 'python3-docker'];
+/** It has no program to look for. Two clients of the API need it. */
+const peerLibrary = 'python3-docker';
 
 function say(text: string): void {
   process.stderr.write(`setup: ${text}\n`);
@@ -60,7 +60,9 @@ function basicTools(): readonly string[] {
 process.env['PATH'] = [process.env['PATH'], ...systemFolders].join(delimiter);
 const missing = wanted.filter((program) => isNeeded(program) && findProgram(program.name) === undefined);
 const packages = new Set(missing.flatMap((program) => program.package.split(' ')));
-if (withPeers) for (const name of peerLibraries) if (!isInstalled(name)) packages.add(name);
+if (withPeers && !isInstalled(peerLibrary)) packages.add(peerLibrary);
+// The machine's Node.js may be a build that does without it, unlike the packaged one.
+if (findProgram('dpkg-query') !== undefined && !isInstalled('libatomic1')) packages.add('libatomic1');
 // The programs are not needed without the privileges to create containers.
 if (packages.size > 0 && missingRight() === undefined) install([...packages]);
 

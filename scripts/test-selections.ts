@@ -1,4 +1,4 @@
-/** The runs of vitest behind each name that `scripts/test.ts` takes. */
+/** The run of vitest behind each name that `scripts/test.ts` takes. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { installedPath } from '../src/lib/installation.ts';
 import { appsInCi, e2eOutsideCi, type Tier } from '../test/support/tier.ts';
@@ -10,28 +10,12 @@ export interface Run {
   readonly tier?: Tier;
   /** With every case, not only those of CI. */
   readonly isAll?: true;
-  /** By default the Node.js that the packages carry. A checkout and the npm package use any. */
-  readonly node?: 'own' | 'newest';
 }
 
 /** Selects what CI runs of these projects after `npm test`. */
 function selectRest(...projects: readonly string[]): Run {
   return { tier: 'rest', args: projects.map((name) => `--project=${name}`) };
 }
-
-function repeatOnOtherNodes(run: Run): readonly Run[] {
-  return [
-    { ...run, node: 'own' },
-    { ...run, node: 'newest' },
-  ];
-}
-
-const quick: Run = { tier: 'quick', args: [] };
-/** A whole cluster from the bundle, the command line from the sources, and the streams that differ by version. */
-const brief: Run = {
-  tier: 'quick',
-  args: ['integration/dev.test', 'src/cli/run.test', 'src/api/exec/', 'system/gather.test'],
-};
 
 function listTestFiles(folder: string): readonly string[] {
   return readdirSync(installedPath(folder))
@@ -51,13 +35,13 @@ const upgrades = ['test/e2e', 'test/releases']
 
 const appsOutsideCi = listTestFiles('test/apps').filter((file) => !appsInCi.includes(file));
 
-export const selections: Readonly<Record<string, readonly Run[]>> = {
-  quick: [quick],
-  ci: [{ tier: 'rest', args: [] }, ...repeatOnOtherNodes(brief)],
-  'ci-code': [selectRest('sim', 'isolated'), ...repeatOnOtherNodes(brief)],
-  'ci-e2e': [selectRest('contract', 'contract-debian13', 'e2e')],
-  'ci-apps': [selectRest('failovers', 'apps')],
-  features: [{ args: [...e2eOutsideCi, ...appsOutsideCi], isAll: true }],
-  upgrades: [{ args: upgrades, isAll: true }],
-  all: [{ args: [], isAll: true }, ...repeatOnOtherNodes(quick)],
+export const selections: Readonly<Record<string, Run>> = {
+  quick: { tier: 'quick', args: [] },
+  ci: { tier: 'rest', args: [] },
+  'ci-code': selectRest('sim', 'isolated'),
+  'ci-e2e': selectRest('contract', 'contract-debian13', 'e2e'),
+  'ci-apps': selectRest('failovers', 'apps'),
+  features: { args: [...e2eOutsideCi, ...appsOutsideCi], isAll: true },
+  upgrades: { args: upgrades, isAll: true },
+  all: { args: [], isAll: true },
 };

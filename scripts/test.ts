@@ -1,7 +1,7 @@
 /**
  * `npm test` (`quick`), `npm run test:ci` and `test:all`, and the parts of CI and of a release check.
  * Further arguments go to vitest. Tests run on the Node.js that the packages carry, because hosts
- * do. Some run again on the Node.js of this machine, and on the newest LTS.
+ * do.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,15 +9,15 @@ import { dirname } from 'node:path';
 import { messageOf } from '../src/lib/errors.ts';
 import { installedPath } from '../src/lib/installation.ts';
 import { hashTree, readPassed } from '../test/support/progress.ts';
-import { fetchRuntime, type NodeRelease, newestNode, packagedNode } from './package/runtime.ts';
+import { fetchRuntime, nodeVersion } from './package/runtime.ts';
 import { type Run, selections } from './test-selections.ts';
 
 /** Gives its path. Errors: this machine has no build, or cannot download or start it. */
-function installNode(release: NodeRelease): string {
+function installNode(): string {
   if (process.platform !== 'linux') throw new Error('the packages are for Linux');
-  const path = installedPath(`.cache/node-${release.version}/node`);
+  const path = installedPath(`.cache/node-${nodeVersion}/node`);
   if (!existsSync(path)) {
-    const { program } = fetchRuntime(process.arch === 'x64' ? 'amd64' : process.arch, release);
+    const { program } = fetchRuntime(process.arch === 'x64' ? 'amd64' : process.arch);
     mkdirSync(dirname(path), { recursive: true });
     writeFileSync(`${path}.new`, program, { mode: 0o755 });
     renameSync(`${path}.new`, path);
@@ -27,13 +27,12 @@ function installNode(release: NodeRelease): string {
   return path;
 }
 
-function chooseNode({ node }: Run): string {
-  const release = node === 'newest' ? newestNode : packagedNode;
-  if (node === 'own' || process.versions.node === release.version) return process.execPath;
+function chooseNode(): string {
+  if (process.versions.node === nodeVersion) return process.execPath;
   try {
-    return installNode(release);
+    return installNode();
   } catch (error) {
-    console.error(`No test runs on Node.js ${release.version}: ${messageOf(error)}`);
+    console.error(`No test runs on Node.js ${nodeVersion}: ${messageOf(error)}`);
     // CI would pass without a test of what users run.
     if (process.env['CI'] === 'true') process.exit(1);
     return process.execPath;
@@ -42,7 +41,7 @@ function chooseNode({ node }: Run): string {
 
 /** Ends this process if a test fails. `progressDir` records the files that pass. */
 function runTests(run: Run, extraArgs: readonly string[], progressDir?: string): void {
-  const node = chooseNode(run);
+  const node = chooseNode();
   const version = String(spawnSync(node, ['--version']).stdout).trim();
   const record = progressDir && `${progressDir}/${version}`;
   const env = { ...process.env, ...(run.isAll && { TESTS: 'all' }), TESTS_TIER: run.tier, TESTS_PASSED: record };
@@ -58,20 +57,19 @@ function runTests(run: Run, extraArgs: readonly string[], progressDir?: string):
 }
 
 /** Leaves out the files that an unfinished run has passed on the same tree. */
-function resumeTests(runs: readonly Run[]): void {
+function resumeTests(run: Run): void {
   const progressDir = installedPath(`.cache/passed/${hashTree(installedPath(''))}`);
   mkdirSync(progressDir, { recursive: true });
-  for (const run of runs) runTests(run, [], progressDir);
+  runTests(run, [], progressDir);
   rmSync(progressDir, { recursive: true });
 }
 
 function main([selection = '', ...args]: readonly string[]): void {
-  const runs = selections[selection];
-  if (runs === undefined)
+  const run = selections[selection];
+  if (run === undefined)
     throw new Error(`unknown selection "${selection}": use one of ${Object.keys(selections).join(', ')}`);
-  if (selection === 'all' && args.length === 0) resumeTests(runs);
-  // Arguments name tests of the first run, which the second need not have.
-  else for (const run of args.length === 0 ? runs : runs.slice(0, 1)) runTests(run, args);
+  if (selection === 'all' && args.length === 0) resumeTests(run);
+  else runTests(run, args);
 }
 
 main(process.argv.slice(2));

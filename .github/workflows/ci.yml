@@ -27,7 +27,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: 22 # the oldest that the README recommends; the tests fetch the newer ones
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v3
       - name: Let debootstrap build Debian
         run: sudo apt-get update && sudo apt-get install --yes debian-archive-keyring

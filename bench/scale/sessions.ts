@@ -51,7 +51,7 @@ export class Sessions {
   }
 
   #accept(stream: number, nodeId: string): void {
-    for (const end = realClock.monotonic() + this.registrationMs; realClock.monotonic() < end; );
+    for (const end = realClock.monotonic() + this.registrationMs; realClock.monotonic() < end;);
     const link = new Link<ManagerMessage, AgentMessage>(stream, (parcel) => {
       if (!this.#links.has(stream)) return;
       if (parcel.kind === 'close') this.#forget(stream);

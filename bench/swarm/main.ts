@@ -86,7 +86,7 @@ function record({ name, figures }: Measured, measured: Readonly<Record<string, n
 async function round(orchestrator: Orchestrator, wanted: Options['tests'], into: Measured): Promise<void> {
   if (wanted.some(([name]) => /^(create|crun|update)/.test(name))) await waitForDiskAtRest();
   await attempt(into, 'the round', async () => {
-    for (let left = wanted; left.length > 0; ) {
+    for (let left = wanted; left.length > 0;) {
       const subject = await Subject.up(orchestrator, into.setting);
       into.name = subject.name;
       try {

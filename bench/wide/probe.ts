@@ -17,8 +17,6 @@ export interface Reading {
 /** Shorter turns count together, so a pause is too long by at most this. */
 const resolutionMs = 5;
 
-// The project has the types of Node.js 20, which lacks this function.
-const thread = process as unknown as { threadCpuUsage(): NodeJS.CpuUsage };
 let turnBeganMs = 0;
 let pauseMs = 0;
 
@@ -27,7 +25,7 @@ function addUp({ user, system }: NodeJS.CpuUsage): number {
 }
 
 function endTurn(): void {
-  const nowMs = addUp(thread.threadCpuUsage());
+  const nowMs = addUp(process.threadCpuUsage());
   pauseMs = Math.max(pauseMs, nowMs - turnBeganMs);
   turnBeganMs = nowMs;
 }

@@ -22,7 +22,7 @@ export function below(folder: string, files: Files): Files {
   return Object.fromEntries(Object.entries(files).map(([name, data]) => [`${folder}/${name}`, data]));
 }
 
-/** Root owns all entries, and each folder comes before its content. Node.js 20 has no xz or zstd. */
+/** Root owns all entries, and each folder comes before its content. */
 export function tarGz(files: Files, { epochS, fast = false, links = {} }: TarOptions): Promise<Buffer> {
   const common = { uid: 0, gid: 0, modifiedAt: epochS, size: 0, target: '', major: 0, minor: 0 };
   const header = (name: string, own: Pick<TarEntry, 'type' | 'mode'> & Partial<TarEntry>) =>

@@ -14,7 +14,7 @@ const client = 'src/client/index.ts';
 
 /** Functions keep their names, and lines stay short, so that a stack trace can be read. */
 async function shrink(bundle: Bundle): Promise<Bundle> {
-  const options = { minify: true, keepNames: true, lineLimit: 200, format: 'cjs', target: 'node20' } as const;
+  const options = { minify: true, keepNames: true, lineLimit: 200, format: 'cjs', target: 'node26' } as const;
   return { ...bundle, code: (await transform(bundle.code, options)).code };
 }
 
@@ -41,7 +41,7 @@ await build({
   outfile: `${folder}/client.js`,
   bundle: true,
   platform: 'node',
-  target: 'node20',
+  target: 'node26',
   format: 'esm',
   plugins: [
     {
@@ -55,7 +55,7 @@ await build({
 
 const flags = [
   ...['--ignoreConfig', '--noCheck', '--declaration', '--emitDeclarationOnly', '--exactOptionalPropertyTypes'],
-  ...['--module', 'nodenext', '--lib', 'es2023', '--types', 'node', '--rootDir', 'src', '--outDir', `${folder}/types`],
+  ...['--module', 'nodenext', '--lib', 'es2025', '--types', 'node', '--rootDir', 'src', '--outDir', `${folder}/types`],
 ];
 const tsc = installedPath('node_modules/typescript/bin/tsc');
 execFileSync(process.execPath, [tsc, ...flags, client], { cwd: root, stdio: 'inherit' });

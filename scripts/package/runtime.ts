@@ -7,22 +7,13 @@ import { gunzipSync } from 'node:zlib';
 import { installedPath } from '../../src/lib/installation.ts';
 import { blockBytes, numberOf, padding, shortNameChars, textAt } from '../../src/lib/tar.ts';
 
-export interface NodeRelease {
+interface NodeRelease {
   readonly version: string;
   /** By architecture. `npm view NAME@VERSION dist.integrity` shows the digest. */
   readonly sha512: Readonly<Record<string, string>>;
 }
 
-export const packagedNode: NodeRelease = {
-  version: '24.24.0',
-  sha512: {
-    amd64: 'xYN4A7XAcYxmqIBttSk7fqc+bJzsZoID7vOkRt0Q15P21Sjc9NdoOQWk94YYs8LQNaCUhN7P0Kz0quC7Q6+/TA==',
-    arm64: 'pxQg6NSyNSbDkc/kp1M+AiVWL5piml+GwA7qVlho/cwdJ/7EHbxWGlyM4rnaDtsSN6opRIRQb3mt0tzoslDotQ==',
-  },
-};
-
-/** The newest LTS, which a new laptop has. Only tests fetch it. */
-export const newestNode: NodeRelease = {
+const packagedNode: NodeRelease = {
   version: '26.15.1',
   sha512: {
     amd64: '82fwYN3CqtVzekJVN9X42nvUc15qwR7kfgT0+njmxH/edUbwyqicOE+8pZ0CMxFqb1lZRi6kUjpoN7JQ5fkmLQ==',
@@ -47,7 +38,8 @@ export interface Runtime {
 }
 
 /** Downloads it once into `.cache`, and checks its digest each time. */
-export function fetchRuntime(arch: string, { version, sha512 }: NodeRelease = packagedNode): Runtime {
+export function fetchRuntime(arch: string): Runtime {
+  const { version, sha512 } = packagedNode;
   const build = builds.get(arch);
   if (build === undefined) throw new Error(`unknown architecture "${arch}": use ${architectures.join(' or ')}`);
   const cwd = installedPath('.cache/package');
@@ -64,7 +56,7 @@ export function fetchRuntime(arch: string, { version, sha512 }: NodeRelease = pa
 
 /** The digest vouches for the archive, and these names fit into a header. */
 function fileIn(tar: Buffer, name: string): Buffer {
-  for (let at = blockBytes; at <= tar.length; ) {
+  for (let at = blockBytes; at <= tar.length;) {
     const header = tar.subarray(at - blockBytes, at);
     const size = numberOf(header, 'size') ?? 0;
     if (textAt(header, 0, shortNameChars) === name) return tar.subarray(at, at + size);

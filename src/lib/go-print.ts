@@ -31,7 +31,7 @@ export const verbPattern = /%([-+# 0]*)(\d*)(?:\.(\d*))?(.?)/gs;
 /** The largest width or precision, so that no template can ask for gigabytes. */
 export const widthMax = 999;
 
-/** The most digits after the point that every supported Node.js can format. */
+/** The most digits after the point that `%f` prints. */
 const fractionDigitsMax = 20;
 
 /**

@@ -146,7 +146,7 @@ export function extensionRecords(
 ): (readonly [string, string])[] | undefined {
   if (flag === 'L' || flag === 'K') return [[flag === 'L' ? 'path' : 'linkpath', text.replace(/\0.*$/s, '')]];
   const records: (readonly [string, string])[] = [];
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const length = Number(/^\d{1,7}(?= )/.exec(text.slice(at, at + 8))?.[0] ?? 0);
     const [, key = '', value = ''] = /^\d+ ([^=]+)=(.*)\n$/s.exec(text.slice(at, at + length)) ?? [];
     if (key === '' || at + length > text.length || (key.startsWith('GNU.sparse') && !acceptsSparse)) return undefined;

@@ -98,11 +98,11 @@ export class BlobFetch {
   async *read(blob: WantedBlob, from: number, signal: AbortSignal): AsyncIterable<Uint8Array> {
     const hash = createHash('sha256');
     const senders: BlobSource[] = [];
-    for (let offset = from, isWhole = false; !isWhole; ) {
+    for (let offset = from, isWhole = false; !isWhole;) {
       const { source, stream, size } = await this.#find(blob, offset, signal);
       senders.push(source);
       try {
-        for (const chunks = stream.chunks(); offset < size; ) {
+        for (const chunks = stream.chunks(); offset < size;) {
           const next = await abortable(deadline(this.#clock, stallLimitMs, chunks.next(), silence), signal);
           if (next.done === true) throw new ClusterError('unavailable', 'it ended the transfer');
           const bytes = next.value.bytes.subarray(0, size - offset);

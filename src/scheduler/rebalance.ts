@@ -115,7 +115,7 @@ export function planRebalance(view: ClusterView, { services, now, avoided }: Reb
   const followed = new Set([...view.list('service')].flatMap(({ spec }) => followedBy(spec)));
   const unfollowed = groups.filter(([task]) => !followed.has(task?.serviceName.toLowerCase() ?? ''));
   for (const byLoad of [false, true]) {
-    for (let open = byLoad ? unfollowed : groups; open.length > 0; )
+    for (let open = byLoad ? unfollowed : groups; open.length > 0;)
       open = open.filter((tasks) => moveOne(tasks, byLoad));
   }
   return { Moves, Skipped };

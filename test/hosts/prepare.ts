@@ -39,7 +39,7 @@ async function packageRelease(commit: string, deb: string): Promise<void> {
 
 async function buildRoot(scriptName: string, folder: string, ...args: readonly string[]): Promise<void> {
   const script = join(projectDir, 'test/hosts', scriptName);
-  const packages = [...new Set(hostPrograms.map((program) => program.package))].sort();
+  const packages = [...new Set(['libatomic1', ...hostPrograms.map((program) => program.package)])].sort();
   await cached(folder, [readFileSync(script, 'utf8'), ...packages], () =>
     run('bash', [script, folder, ...args, ...packages]),
   );

@@ -47,7 +47,7 @@ const megabytes = async () => (await ask<number>({})) / 2 ** 20;
 /** As an agent does: it tries until the manager answers. */
 async function heartbeat(nodeId: string): Promise<void> {
   const dialer = new GrpcDialer(identity(nodeId, 'worker'), realClock);
-  for (let answered = false; !answered; ) {
+  for (let answered = false; !answered;) {
     const peer = dialer.dial(`127.0.0.1:${port}`);
     const stream = peer.openSession();
     answered = await new Promise((resolve) => {

@@ -4,7 +4,6 @@
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import Module from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -195,8 +194,7 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
       expect(stderr).toMatch(new RegExp(` ${name} \\(\\S+/daemon\\.js:\\d+:\\d{1,3}\\)`));
   });
 
-  // Node.js 20 has no code cache.
-  test.runIf('enableCompileCache' in Module)("fill the daemon's code cache when they are installed", async () => {
+  test("fill the daemon's code cache when they are installed", async () => {
     const cached = { ...env, NODE_COMPILE_CACHE: `${dir}/installed-cache` };
     const script = readFileSync(`${dir}/usr/lib/tscluster/configure.sh`, 'utf8');
     // The script's other lines change the machine.

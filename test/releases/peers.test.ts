@@ -53,7 +53,7 @@ async function transfer(Writer: typeof ByteStream, Reader: typeof ByteStream, is
   const [writer, reader] = [new Writer(left), new Reader(right)];
   if (isWide) reader.widen(clock);
   const write = async () => {
-    for (let at = 0; at < sent.length; )
+    for (let at = 0; at < sent.length;)
       for (const size of writeSizes) await writer.write(channels.input, sent.subarray(at, (at += size)));
     writer.close();
   };

@@ -60,7 +60,7 @@ export class BackupRun extends Run {
     };
     const poll = async () => {
       const { backend } = process.manager;
-      for (job = await backend.call('backups.begin', { work }); !job.IsOver; ) {
+      for (job = await backend.call('backups.begin', { work }); !job.IsOver;) {
         await new Promise((resolve) => process.clock.timer(50, resolve));
         job = await backend.call('backups.job', { id: job.ID, from: 0 });
       }

@@ -549,7 +549,7 @@ export class World {
   }
 
   async pass(ms: number): Promise<void> {
-    for (const end = this.clock.monotonic() + ms; this.clock.monotonic() < end; ) await this.#step();
+    for (const end = this.clock.monotonic() + ms; this.clock.monotonic() < end;) await this.#step();
   }
 
   /** Steps until `why` returns undefined instead of an unmet condition. A timeout fails the run. */

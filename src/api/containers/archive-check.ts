@@ -59,7 +59,7 @@ class ArchiveCheck {
   }
 
   read(bytes: Buffer): void {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const count = Math.min(this.#skipped || this.#missing, bytes.length - at);
       if (this.#skipped > 0) {
         this.#skipped -= count;

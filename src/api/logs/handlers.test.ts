@@ -15,7 +15,7 @@ async function withLogs() {
 /** Undoes Docker's framing. */
 function frames(raw: Buffer): [number, string][] {
   const found: [number, string][] = [];
-  for (let at = 0; at < raw.length; ) {
+  for (let at = 0; at < raw.length;) {
     const length = raw.readUInt32BE(at + 4);
     found.push([raw[at] ?? 0, raw.subarray(at + 8, at + 8 + length).toString()]);
     at += 8 + length;

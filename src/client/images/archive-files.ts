@@ -116,7 +116,7 @@ async function compressionAt(file: FileHandle, position: number): Promise<Archiv
 }
 
 async function* bytesOf(file: FileHandle, start = 0, end = Number.POSITIVE_INFINITY): AsyncGenerator<Buffer> {
-  for (let at = start; at < end; ) {
+  for (let at = start; at < end;) {
     const length = Math.min(chunkBytes, end - at);
     const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(length), 0, length, at);
     if (bytesRead === 0) return;

@@ -47,8 +47,7 @@ export function memoryDuplex<A, B>(clock: Clock, options: MemoryDuplexOptions = 
 }
 
 type Event<T> =
-  | { readonly kind: 'message'; readonly message: T }
-  | { readonly kind: 'close'; readonly error: Error | undefined };
+  { readonly kind: 'message'; readonly message: T } | { readonly kind: 'close'; readonly error: Error | undefined };
 
 class End<Out, In> implements Duplex<Out, In> {
   readonly #clock: Clock;

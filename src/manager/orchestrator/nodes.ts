@@ -25,13 +25,7 @@ import { orphan } from './reconcile/apply.ts';
 export const orphanAfterMs = 24 * 3600 * 1000;
 
 export type Finding =
-  | 'fine'
-  | 'node removed'
-  | 'node down too long'
-  | 'drain'
-  | 'drain cancelled'
-  | 'constraints'
-  | 'resources';
+  'fine' | 'node removed' | 'node down too long' | 'drain' | 'drain cancelled' | 'constraints' | 'resources';
 
 export function examine(task: Task, view: ClusterView, now: number): Finding {
   // A task without a node, or one that has ended, has no container in the wrong place.

@@ -70,7 +70,7 @@ function* packFile(path: Buffer, name: string, firstNames: Map<string, string>):
     if (stats.nlink > 1) firstNames.set(inode, name);
     const size = Number(stats.size);
     yield header(stats, { name, type: 'file', size });
-    for (let left = size; left > 0; ) {
+    for (let left = size; left > 0;) {
       const chunk = Buffer.allocUnsafe(Math.min(left, chunkBytes));
       const count = readSync(file, chunk);
       if (count === 0) throw new Error('it became shorter during the copy; try again');

@@ -17,7 +17,7 @@ interface Chunk {
 /** Yields the whole lines of an open file, the last chunk first. */
 export async function* readBackwards(fd: number): AsyncIterable<Chunk> {
   let position = (await statOf(fd)).size;
-  for (let length = chunkBytes / 2; position > 0; ) {
+  for (let length = chunkBytes / 2; position > 0;) {
     const from = Math.max(0, position - length);
     const buffer = Buffer.allocUnsafe(position - from);
     const data = buffer.subarray(0, (await readAt(fd, buffer, 0, buffer.length, from)).bytesRead);

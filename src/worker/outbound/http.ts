@@ -76,7 +76,7 @@ export function connectionText(error: NodeJS.ErrnoException): string {
   const alert = /(?:ssl|tls)[\w/]* alert [a-z ]+/.exec(line)?.[0];
   if (alert !== undefined && /certificate|unknown ca/.test(alert))
     return `${alert}: the server wants a client certificate that it trusts`;
-  // Node.js 24 advises a flag of its own, which has no effect here.
+  // Node.js advises a flag of its own, which has no effect here.
   return printable(alert ?? line.replace(/; if the root CA .*/, '')) || error.code || 'connection failed';
 }
 

@@ -76,7 +76,7 @@ function shorten(options: readonly string[]): { options: readonly string[]; dire
 export async function resolveInRoot(root: string, path: string): Promise<string | undefined> {
   let pending = path.split('/').filter((part) => part !== '' && part !== '.');
   const resolved: string[] = [];
-  for (let links = 0; pending.length > 0; ) {
+  for (let links = 0; pending.length > 0;) {
     const [part, ...rest] = pending;
     pending = rest;
     if (part === undefined) break;

@@ -21,12 +21,12 @@ export async function* gather(socket: Readable): AsyncGenerator<Buffer> {
 }
 
 /**
- * Appends what the socket has read already, since Node.js 26 hands that out read by read. Asking
+ * Appends what the socket has read already, since Node.js hands that out read by read. Asking
  * for it by its size would raise the socket's `highWaterMark`, and a slow reader's memory with it.
  */
 function joinBuffered(first: Buffer, socket: Readable): Buffer {
   const parts = [first];
-  for (let size = first.length; size < gatheredBytes && socket.readableLength > 0; ) {
+  for (let size = first.length; size < gatheredBytes && socket.readableLength > 0;) {
     const part = socket.read() as Buffer | null;
     if (part === null) break;
     parts.push(part);

@@ -34,7 +34,7 @@ export function serveFront(options: FrontOptions): Promise<() => void> {
     sessions.add(session);
     session.once('close', () => sessions.delete(session));
   });
-  server.on('stream', (stream, headers) => receive(options, stream, headers));
+  server.on('stream', (stream: ServerHttp2Stream, headers) => receive(options, stream, headers));
   const { port, host } = options;
   return new Promise((resolve, reject) => {
     server.once('error', reject);

@@ -70,7 +70,7 @@ export class VirtualRuntime implements Runtime {
     options: { readonly limitMs?: number; readonly stepMs?: number } = {},
   ): Promise<void> {
     const { limitMs = 60_000, stepMs = 10 } = options;
-    for (const endMs = this.#nowMs + limitMs; !condition(); ) {
+    for (const endMs = this.#nowMs + limitMs; !condition();) {
       if (this.#nowMs >= endMs) throw new Error(`condition does not hold after ${String(limitMs)} ms`);
       await this.advance(stepMs);
     }

@@ -251,7 +251,7 @@ function applySome(content: Content, made: Change, random: RandomSource): void {
     if (random.uint32() % 2 !== 0) content.resize(position);
     return;
   }
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const end = Math.min(bytes.length, at + sectorSize - ((position + at) % sectorSize));
     if (random.uint32() % 2 === 0) content.write(position + at, bytes.subarray(at, end));
     at = end;

@@ -130,7 +130,7 @@ function checksum(head: Uint8Array, body: Uint8Array, segmentCrc: number): numbe
 /** Whether the last byte of the body, or its part in one sector, has less than two bits set. */
 function hasThinPart(body: Uint8Array, position: number): boolean {
   if (isThin(body, body.length - 1, body.length)) return true;
-  for (let at = 0; at < body.length; ) {
+  for (let at = 0; at < body.length;) {
     const end = Math.min(body.length, at + sectorSize - ((position + at) % sectorSize));
     if (isThin(body, at, end)) return true;
     at = end;

@@ -205,7 +205,7 @@ async function damage(source: Source, suspect: Suspect, end: number): Promise<st
 
 async function lacksSector(source: Source, position: number, size: number): Promise<boolean> {
   const end = position + size;
-  for (let at = position; at < end; ) {
+  for (let at = position; at < end;) {
     const to = Math.min(end, sectorEnd(at));
     if (await source.isZero(at, to)) return true;
     at = to;

@@ -298,7 +298,7 @@ function* tornForms(before: Uint8Array, change: Call & { readonly kind: 'write' 
     return;
   }
   const parts: { position: number; bytes: Uint8Array }[] = [];
-  for (let at = 0; at < change.bytes.length; ) {
+  for (let at = 0; at < change.bytes.length;) {
     const end = Math.min(change.bytes.length, at + sector - ((change.position + at) % sector));
     parts.push({ position: change.position + at, bytes: change.bytes.subarray(at, end) });
     at = end;

@@ -146,7 +146,7 @@ describe('a record', () => {
     for (let position = 40; position < 1100; position += 8) {
       const into = new Uint8Array(24 + body.length);
       putRecord(into, 0, { sequence: 9, previousCrc: 77, body, segmentCrc: 5, position });
-      for (let at = 0; at < into.length; ) {
+      for (let at = 0; at < into.length;) {
         const end = Math.min(into.length, at + sectorSize - ((position + at) % sectorSize));
         expect(bits(into.subarray(at, end))).toBeGreaterThan(1);
         at = end;

@@ -163,7 +163,7 @@ async function watchReading(
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
 ): Promise<void> {
   let before = 0;
-  for (const end = clock.monotonic() + reading.maxMs; clock.monotonic() < end; ) {
+  for (const end = clock.monotonic() + reading.maxMs; clock.monotonic() < end;) {
     await sleep(clock, quietMaxMs / reading.looksPerLimit, signal);
     // See proc_pid_io(5). The other counters also move while restic only waits.
     const counts = [...(await running.activity()).matchAll(/rchar: (\d+)/g)];

@@ -54,7 +54,7 @@ export async function serveArchive(
   const inTime = <T>(work: Promise<T>) => deadline(clock, minutes * 60_000, work, stalled);
   const write = (bytes: Uint8Array) => inTime(stream.write(channels.output, bytes));
   async function* input(): AsyncGenerator<Uint8Array> {
-    for (const chunks = stream.chunks(); ; ) {
+    for (const chunks = stream.chunks(); ;) {
       const next = await inTime(chunks.next());
       if (next.done === true || next.value.bytes.length === 0) return;
       yield next.value.bytes;

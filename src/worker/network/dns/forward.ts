@@ -160,7 +160,7 @@ function askTcp(clock: Clock, { address, port, packet, isAnswer }: Exchange): Pr
     const cancel = clock.timer(upstreamLimitMs, () => finish());
     socket.on('error', () => finish());
     socket.on('close', () => finish());
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       received = Buffer.concat([received, chunk]);
       if (received.length < 2 || received.length < 2 + received.readUInt16BE(0)) return;
       const message = received.subarray(2, 2 + received.readUInt16BE(0));

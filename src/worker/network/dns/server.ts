@@ -163,7 +163,7 @@ class Stream {
     this.#clock = clock;
     this.#answer = answer;
     this.#waitForMore();
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       this.#received = this.#received.length === 0 ? chunk : Buffer.concat([this.#received, chunk]);
       this.#read();
     });

@@ -141,7 +141,7 @@ export function exchangeTcp(to: Asking, packets: readonly Buffer[]): Promise<rea
     let received = Buffer.alloc(0);
     socket.on('error', reject);
     socket.on('close', () => resolve(answers));
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       received = Buffer.concat([received, chunk]);
       while (received.length >= 2 && received.length >= 2 + received.readUInt16BE(0)) {
         const end = 2 + received.readUInt16BE(0);
