@@ -3,7 +3,6 @@
  * `ls` commands.
  */
 import type { ApiService, Client } from '../client/index.ts';
-import { groupBy } from '../lib/group-by.ts';
 import { humanSize } from '../lib/text.ts';
 import { secretSettings } from '../model/cluster/secret-settings.ts';
 import type { ApiVolumeOnNode } from '../model/messages/api-types.ts';
@@ -200,7 +199,7 @@ function indexUsers(
   const uses = services.flatMap(({ ID, Spec }) =>
     [...new Set(listUsed(Spec))].map((used) => ({ used, user: { id: ID, name: Spec.Name } })),
   );
-  const byUsed = groupBy(uses, ({ used }) => used);
+  const byUsed = Map.groupBy(uses, ({ used }) => used);
   return (id) => links(sortedByName((byUsed.get(id) ?? []).map(({ user }) => user)));
 }
 

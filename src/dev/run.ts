@@ -3,7 +3,6 @@ import { createWriteStream } from 'node:fs';
 import { join } from 'node:path';
 import { assertUnused } from '../api/index.ts';
 import { onBrokenInvariant } from '../lib/assert.ts';
-import { deferred } from '../lib/deferred.ts';
 import { ClusterError } from '../lib/errors.ts';
 import { realClock, realRandom, terminalLog } from '../lib/real.ts';
 import { DevCluster } from './cluster.ts';
@@ -23,7 +22,7 @@ export async function runDevCluster(nodes: number, onReady: (cluster: DevCluster
       cause,
     });
   });
-  const ended = deferred<void>();
+  const ended = Promise.withResolvers<void>();
   onBrokenInvariant(ended.reject);
   // A signal may arrive twice: npm forwards what its whole process group received.
   for (const signal of endingSignals) process.on(signal, () => ended.resolve());

@@ -2,7 +2,6 @@ import { expect, test } from 'vitest';
 import { abortable } from './abortable.ts';
 import { Backoff } from './backoff.ts';
 import { BoundedCache } from './bounded-cache.ts';
-import { deferred } from './deferred.ts';
 import { Semaphore } from './semaphore.ts';
 import { SerialQueue, SerialQueues } from './serial-queue.ts';
 import { Signal } from './signal.ts';
@@ -13,7 +12,7 @@ function steps() {
   const ends = new Map<string, (error?: Error) => void>();
   const work = (name: string) => () => {
     started.push(name);
-    const { promise, resolve, reject } = deferred<string>();
+    const { promise, resolve, reject } = Promise.withResolvers<string>();
     ends.set(name, (error) => (error === undefined ? resolve(name) : reject(error)));
     return promise;
   };
@@ -93,7 +92,7 @@ test('a signal wakes all that wait; until asks again each time', async () => {
 
 test('an abortable wait ends with its work, or before it when aborted', async () => {
   const abort = new AbortController();
-  const work = deferred<string>();
+  const work = Promise.withResolvers<string>();
   const waits = [abortable(work.promise, new AbortController().signal), abortable(work.promise, abort.signal)];
   abort.abort(new Error('stop'));
   await expect(waits[1]).rejects.toThrow('stop');

@@ -1,6 +1,5 @@
 /** The list of problems, for alerts. A problem's text is no label, because texts change. */
 
-import { groupBy } from '../lib/group-by.ts';
 import type { Problem } from '../model/problem.ts';
 import { gauge, type Sample } from './text.ts';
 
@@ -13,7 +12,7 @@ export function problemMetrics(problems: readonly Problem[]): string {
     kind: subject.kind,
     subject: subject.name,
   }));
-  const samples = [...groupBy(labels, (one) => JSON.stringify(one)).values()].map(
+  const samples = [...Map.groupBy(labels, (one) => JSON.stringify(one)).values()].map(
     (same): Sample => [{ ...same[0] }, same.length],
   );
   return gauge('tscluster_problems', 'Problems that "tscluster doctor" explains.', samples.slice(0, seriesMax));

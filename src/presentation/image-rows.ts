@@ -1,7 +1,6 @@
 /** One row for each image, for people. The API lists a row for each name and node. Pure. */
 import type { ApiService, ApiTask } from '../client/index.ts';
 import { compareStrings } from '../lib/compare.ts';
-import { groupBy } from '../lib/group-by.ts';
 import { type ImageOnNode, imageIdOf } from '../model/messages/image.ts';
 import { shownImageName } from '../model/values/image-reference.ts';
 import { sortedByName } from './select.ts';
@@ -30,7 +29,7 @@ export function listImageRows(
   const running = tasks.flatMap(({ NodeID, ServiceID, Spec, Status }) =>
     Status.State === 'running' ? { NodeID, ServiceID, ...shownImageName(Spec.ContainerSpec.Image) } : [],
   );
-  const runningByRepository = groupBy(running, ({ repository }) => repository);
+  const runningByRepository = Map.groupBy(running, ({ repository }) => repository);
   const serviceNames = new Map(services.map(({ ID, Spec }) => [ID, Spec.Name]));
   const copies = images
     .map((image) => ({ ...shownImageName(image.name), digest: imageIdOf(image), image }))
@@ -38,38 +37,40 @@ export function listImageRows(
   const held = new Set(
     copies.flatMap(({ repository, tag, image }) => (image.hasLostTag ? [] : `${repository}:${tag}`)),
   );
-  const rows = [...groupBy(copies, ({ repository, digest }) => `${repository}@${digest}`).values()].flatMap((same) => {
-    if (same[0] === undefined) return [];
-    const { repository, digest, image: first } = same[0];
-    // A task without a digest runs the image that has its tag on its own node.
-    const users = (runningByRepository.get(repository) ?? []).filter((task) =>
-      task.digest === undefined
-        ? same.some(({ tag, image }) => tag === task.tag && image.nodeId === task.NodeID && !image.name.includes('@'))
-        : task.digest === digest,
-    );
-    // An image that was pulled by its digest has a tag only in the tasks that run it.
-    const named = listDistinct([...same, ...users].flatMap(({ tag }) => tag ?? []));
-    const tags = named.filter((tag) => {
-      const own = same.filter((copy) => copy.tag === tag);
-      return own.length > 0 ? own.some(({ image }) => !image.hasLostTag) : !held.has(`${repository}:${tag}`);
-    });
-    const runBy = listDistinct(users.map(({ ServiceID }) => ServiceID)).flatMap((id) => {
-      const name = serviceNames.get(id);
-      return name === undefined ? [] : { id, name };
-    });
-    return {
-      repository,
-      digest,
-      first,
-      tags,
-      lostTags: named.filter((tag) => !tags.includes(tag)),
-      storedAt: first.storedAt,
-      sizeBytes: Math.max(...same.map(({ image }) => image.sizeBytes)),
-      nodeCount: listDistinct(same.flatMap(({ image }) => image.nodeId || [])).length,
-      runBy: sortedByName(runBy),
-      neededBy: listDistinct(same.flatMap(({ image }) => image.neededBy)),
-    };
-  });
+  const rows = [...Map.groupBy(copies, ({ repository, digest }) => `${repository}@${digest}`).values()].flatMap(
+    (same) => {
+      if (same[0] === undefined) return [];
+      const { repository, digest, image: first } = same[0];
+      // A task without a digest runs the image that has its tag on its own node.
+      const users = (runningByRepository.get(repository) ?? []).filter((task) =>
+        task.digest === undefined
+          ? same.some(({ tag, image }) => tag === task.tag && image.nodeId === task.NodeID && !image.name.includes('@'))
+          : task.digest === digest,
+      );
+      // An image that was pulled by its digest has a tag only in the tasks that run it.
+      const named = listDistinct([...same, ...users].flatMap(({ tag }) => tag ?? []));
+      const tags = named.filter((tag) => {
+        const own = same.filter((copy) => copy.tag === tag);
+        return own.length > 0 ? own.some(({ image }) => !image.hasLostTag) : !held.has(`${repository}:${tag}`);
+      });
+      const runBy = listDistinct(users.map(({ ServiceID }) => ServiceID)).flatMap((id) => {
+        const name = serviceNames.get(id);
+        return name === undefined ? [] : { id, name };
+      });
+      return {
+        repository,
+        digest,
+        first,
+        tags,
+        lostTags: named.filter((tag) => !tags.includes(tag)),
+        storedAt: first.storedAt,
+        sizeBytes: Math.max(...same.map(({ image }) => image.sizeBytes)),
+        nodeCount: listDistinct(same.flatMap(({ image }) => image.nodeId || [])).length,
+        runBy: sortedByName(runBy),
+        neededBy: listDistinct(same.flatMap(({ image }) => image.neededBy)),
+      };
+    },
+  );
   return rows.sort((one, other) => compareStrings(one.repository, other.repository) || other.storedAt - one.storedAt);
 }
 

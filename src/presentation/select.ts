@@ -1,6 +1,5 @@
 /** Questions that every view asks about the rows. Pure. */
 
-import { groupBy } from '../lib/group-by.ts';
 import { isTerminal, stateOf, TaskState } from '../model/task-state.ts';
 import { isWanted } from '../tasks/task.ts';
 import type { Amount, ClusterState, ServiceRow, TaskRow } from './state.ts';
@@ -46,7 +45,7 @@ function slotKey({ serviceId, slot, nodeId }: TaskRow): string {
 }
 
 function newestPerSlot(tasks: readonly TaskRow[]): TaskRow[] {
-  return [...groupBy(tasks, slotKey).values()].map((slot) =>
+  return [...Map.groupBy(tasks, slotKey).values()].map((slot) =>
     slot.reduce((a, b) => (b.createdAt > a.createdAt ? b : a)),
   );
 }
@@ -65,7 +64,7 @@ export function currentTasks(tasks: readonly TaskRow[]): TaskRow[] {
   const failing = new Set(tasks.filter(hasFailed).map(({ serviceId }) => serviceId));
   const started = tasks.filter((task) => failing.has(task.serviceId) && (task.state === 'running' || hasEnded(task)));
   const live = tasks.filter((task) => !hasEnded(task));
-  const slots = groupBy(
+  const slots = Map.groupBy(
     live.filter(({ serviceId }) => failing.has(serviceId)),
     slotKey,
   );
@@ -92,7 +91,7 @@ const runningBySlot = new WeakMap<ClusterState['tasks'], ReadonlyMap<string, rea
 export function isReplaced(tasks: ClusterState['tasks'], task: TaskRow): boolean {
   if (!runningBySlot.has(tasks)) {
     const running = [...tasks.values()].filter(({ state }) => state === 'running');
-    runningBySlot.set(tasks, groupBy(running, slotKey));
+    runningBySlot.set(tasks, Map.groupBy(running, slotKey));
   }
   const slot = runningBySlot.get(tasks)?.get(slotKey(task)) ?? [];
   return slot.some(({ createdAt }) => createdAt > task.createdAt);

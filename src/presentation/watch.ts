@@ -9,7 +9,6 @@ import { abortable } from '../lib/abortable.ts';
 import { Backoff } from '../lib/backoff.ts';
 import { type Clock, deadline, sleep } from '../lib/clock.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
-import { groupBy } from '../lib/group-by.ts';
 import { Signal } from '../lib/signal.ts';
 import type { Problem } from '../model/problem.ts';
 import { isTerminal, stateOf, TaskState } from '../model/task-state.ts';
@@ -218,7 +217,7 @@ function clusterProblems(state: ClusterState, all: readonly Problem[]): readonly
 
 /** Lists the ids of the services whose rows have other problems than those in `all`. */
 function changedServices({ services }: ClusterState, all: readonly Problem[]): readonly string[] {
-  const byId = groupBy(all, ({ subject }) => subject.id);
+  const byId = Map.groupBy(all, ({ subject }) => subject.id);
   const changed = [...services.values()].filter(
     ({ id, problems }) => JSON.stringify(problems) !== JSON.stringify(byId.get(id) ?? []),
   );

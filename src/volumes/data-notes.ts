@@ -1,6 +1,5 @@
 /** What users have to know about the data of a service. The scheduler adds the advice. Pure. */
 
-import { groupBy } from '../lib/group-by.ts';
 import { listed } from '../lib/listed.ts';
 import type { Node, Service } from '../model/objects.ts';
 import { isJobSpec } from '../model/services/job.ts';
@@ -123,7 +122,7 @@ export function warnOfSharedHosts(
   const members = consumers.filter(
     ({ task, own, spec }) => !isJobSpec(spec) && own.every((volume) => isPerSlot(task, volume)),
   );
-  const byNode = groupBy(members, ({ slot, task }) => targets.get(slot) ?? task.nodeId);
+  const byNode = Map.groupBy(members, ({ slot, task }) => targets.get(slot) ?? task.nodeId);
   const shared = [...byNode].filter(([nodeId, together]) => nodeId !== '' && together.length > 1);
   return shared.flatMap(([nodeId, together]) => {
     const last = together.at(-1);

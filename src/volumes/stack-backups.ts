@@ -4,7 +4,6 @@
  */
 
 import { compareStrings } from '../lib/compare.ts';
-import { groupBy } from '../lib/group-by.ts';
 import { listed } from '../lib/listed.ts';
 import type { SavedClaim } from '../model/backups/backup.ts';
 import type { Node, Service } from '../model/objects.ts';
@@ -57,7 +56,7 @@ function readStoppedStacks(view: ClusterView): ReadonlyMap<string, string> {
   const rests = (service: Service) => isStopped(service) && ![...view.tasksOfService(service.id)].some(isOnNode);
   const listVersions = (services: readonly Service[]) => services.map(({ id, specVersion }) => `${id} ${specVersion}`);
   return new Map(
-    [...groupBy([...view.list('service')], ({ spec }) => spec.Labels[stackLabel] ?? '')]
+    [...Map.groupBy([...view.list('service')], ({ spec }) => spec.Labels[stackLabel] ?? '')]
       .filter(([stack, services]) => stack !== '' && services.every(rests))
       .map(([stack, services]) => [stack, listVersions(services).sort().join()]),
   );

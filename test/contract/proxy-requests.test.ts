@@ -3,7 +3,6 @@ import { appendFileSync, readFileSync } from 'node:fs';
 import { Agent } from 'node:http';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { deferred } from '../../src/lib/deferred.ts';
 import { silentLog } from '../../src/lib/log.ts';
 import { realClock } from '../../src/lib/real.ts';
 import { PastFolder } from '../../src/worker/logs/past/folder.ts';
@@ -63,7 +62,7 @@ test('each request is found once, after a new daemon, damaged lines and a new HA
 test('while the disk hangs the proxy serves, and an answer says where it is cut', async () => {
   const { rig, folder, store, overrunRing, find } = await startRecording();
   await store('/before');
-  const disk = deferred<void>();
+  const disk = Promise.withResolvers<void>();
   const append = folder.append.bind(folder);
   vi.spyOn(folder, 'append').mockImplementation((...args) => disk.promise.then(() => append(...args)));
   await rig.ask('https://a.test/during');

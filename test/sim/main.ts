@@ -5,7 +5,6 @@ import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { groupBy } from '../../src/lib/group-by.ts';
 import { installedPath } from '../../src/lib/installation.ts';
 import { realClock } from '../../src/lib/real.ts';
 import { drawNewSeeds, parseSeeds } from './seed-range.ts';
@@ -84,7 +83,7 @@ function printFamilies(results: ReadonlyMap<number, Result>): void {
     if (values.overlaps) for (const pair of overlaps) titles.add(`overlap [${pair}]`);
     return [...titles].map((title) => ({ title, seed }));
   });
-  for (const [title, members] of groupBy(findings, (one) => one.title))
+  for (const [title, members] of Map.groupBy(findings, (one) => one.title))
     print(`${title}: ${members.length} (${members.map(({ seed }) => seed).join(', ')})`);
 }
 

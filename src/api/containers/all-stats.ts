@@ -1,7 +1,6 @@
 /** One sample of every container, with one question to each node. */
 import { deadline } from '../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
-import { groupBy } from '../../lib/group-by.ts';
 import { Semaphore } from '../../lib/semaphore.ts';
 import type { Usage } from '../../model/messages/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
@@ -28,7 +27,7 @@ export async function sampleAll(context: ApiContext, tasks: readonly Task[]): Pr
   const Stats = ended.map((task) => containerStats(task, undefined, undefined));
   const Errors: string[] = [];
   const turns = new Semaphore(nodesMax);
-  const asked = [...groupBy(running, ({ nodeId }) => nodeId)].map(async ([nodeId, own]) => {
+  const asked = [...Map.groupBy(running, ({ nodeId }) => nodeId)].map(async ([nodeId, own]) => {
     try {
       const usages = await turns.run(() => sampleNode(context, nodeId, own));
       for (const task of own) {

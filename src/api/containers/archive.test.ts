@@ -2,7 +2,6 @@
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { ByteStream, channels, type Frame } from '../../lib/byte-stream.ts';
-import { deferred } from '../../lib/deferred.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { realClock } from '../../lib/real.ts';
 import { tarHeader } from '../../lib/tar.ts';
@@ -112,7 +111,7 @@ test("the small pieces of Docker's upload reach the node in few messages, also i
 });
 
 test('inspect does without a node that is silent, and closes its stream', async () => {
-  const asked = deferred<ManagerStream>();
+  const asked = Promise.withResolvers<ManagerStream>();
   node((_request, stream) => asked.resolve(stream));
   const reply = api.get('/containers/web/json');
   const { ended } = await asked.promise;

@@ -7,7 +7,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { ByteStream, type Frame } from '../../lib/byte-stream.ts';
-import { deferred } from '../../lib/deferred.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { realClock } from '../../lib/real.ts';
 import { memoryDuplex } from '../../lib/testing/memory-duplex.ts';
@@ -153,7 +152,7 @@ describe('attach and other streams', () => {
     async (path) => {
       const stream = await api.node.openStream('');
       stream.send = () => {}; // the node never answers
-      const opened = deferred<NodeStream>();
+      const opened = Promise.withResolvers<NodeStream>();
       api.app.server.once('connection', (socket) => socket.on('close', () => setImmediate(opened.resolve, stream)));
       const asked = request({ socketPath, path: `/containers/web/${path}` })
         .on('error', () => {})

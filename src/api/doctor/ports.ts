@@ -1,6 +1,5 @@
 /** Asks nodes whether published ports lead to the programs in the containers. */
 import { deadline } from '../../lib/clock.ts';
-import { groupBy } from '../../lib/group-by.ts';
 import { Semaphore } from '../../lib/semaphore.ts';
 import { type PortFinding, type PortQuestion, portQuestionsMax } from '../../model/messages/ports.ts';
 import type { Node, Service } from '../../model/objects.ts';
@@ -26,7 +25,7 @@ export async function examinePorts(
   const { view } = manager(context);
   const questions = services.flatMap((service) => listPortQuestions(view, service));
   const turns = new Semaphore(askedNodesMax);
-  const answers = [...groupBy(questions, ({ nodeId }) => nodeId)].map(async ([nodeId, ofNode]) => {
+  const answers = [...Map.groupBy(questions, ({ nodeId }) => nodeId)].map(async ([nodeId, ofNode]) => {
     const node = view.get('node', nodeId);
     const tasks = ofNode.slice(0, portQuestionsMax).map(({ taskId, ports }) => ({ taskId, ports }));
     return node === undefined ? [] : turns.run(() => askNode(context, node, tasks));

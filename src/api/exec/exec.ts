@@ -1,6 +1,5 @@
 /** An exec instance, kept for some time after its command exits. */
 import { type Channel, channels } from '../../lib/byte-stream.ts';
-import { deferred } from '../../lib/deferred.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import type { ExecRequest, NodeStream, TerminalSize } from '../../model/messages/node-stream.ts';
 
@@ -22,7 +21,7 @@ export class Exec {
   /** The outputs that the client has asked for. The node sends both or none. */
   readonly attached: readonly Channel[];
   readonly #stream: NodeStream;
-  readonly #ended = deferred<boolean>();
+  readonly #ended = Promise.withResolvers<boolean>();
   #pid = 0;
   /** Whether the command has started, or the connection broke before the node could say so. */
   #mayHaveRun = false;
@@ -86,7 +85,7 @@ export class Exec {
   /** Starts the command detached. Rejects if it cannot start. */
   async runDetached(): Promise<void> {
     const { size: _, ...request } = this.request;
-    const started = deferred<void>();
+    const started = Promise.withResolvers<void>();
     this.#start({ ...request, input: false, output: false }, started.resolve);
     void this.#untilEnd()
       .then(started.resolve, started.reject)

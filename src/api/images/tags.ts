@@ -1,6 +1,5 @@
 /** Says which image has a tag now. Nodes keep each image under the tag that it once had. Pure. */
 
-import { groupBy } from '../../lib/group-by.ts';
 import type { ClusterImageRow } from '../../model/messages/cluster-images.ts';
 import { type ImageOnNode, imageIdOf } from '../../model/messages/image.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
@@ -14,7 +13,7 @@ import { shortName } from '../../tasks/images/cluster-images.ts';
 export function markLostTags(images: readonly ImageOnNode[], kept: readonly ClusterImageRow[]): readonly ImageOnNode[] {
   const pushed = new Map(kept.flatMap(({ names, digest }) => names.map((name) => [name, digest] as const)));
   const tagged = images.filter(({ name }) => shownImageName(name).tag !== undefined);
-  const lost = [...groupBy(tagged, ({ name }) => shortName(name))].flatMap(([name, all]) => {
+  const lost = [...Map.groupBy(tagged, ({ name }) => shortName(name))].flatMap(([name, all]) => {
     const holder = pushed.get(name) ?? findLastArrival(all.filter((image) => image.kept?.origin !== 'pushed'));
     return all.filter((image) => imageIdOf(image) !== holder);
   });

@@ -1,6 +1,5 @@
 import type { Command } from 'commander';
 import { isKind } from '../../lib/errors.ts';
-import { groupBy } from '../../lib/group-by.ts';
 import { humanSize } from '../../lib/text.ts';
 import type { BackupOfVolume, BackupRun } from '../../model/messages/backups.ts';
 import { formatLongestPause, formatOutcome } from '../../presentation/backups.ts';
@@ -82,7 +81,7 @@ function describeChangedFiles(rows: readonly Row[]): readonly string[] {
       ChangedFiles ? { Name, text: `${ChangedFiles} in backup ${run.ID}` } : [],
     ),
   );
-  return [...groupBy(changes, ({ Name }) => Name)].map(
+  return [...Map.groupBy(changes, ({ Name }) => Name)].map(
     ([name, ofVolume]) =>
       `files changed or vanished while volume "${name}" was read without a pause, and may be incomplete or missing: ${ofVolume.map(({ text }) => text).join(', ')}`,
   );

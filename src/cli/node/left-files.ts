@@ -1,5 +1,4 @@
 /** Names the files that the tasks of a drained node have left in anonymous volumes. Pure. */
-import { groupBy } from '../../lib/group-by.ts';
 import { printable } from '../../lib/text.ts';
 import type { ApiVolumeOwner } from '../../model/messages/api-types.ts';
 import { formatCopyCommand, suggestVolumeName } from '../../model/volumes/copy-advice.ts';
@@ -14,7 +13,7 @@ export interface LeftVolume {
 export function warnOfLeftFiles(onNode: readonly LeftVolume[]): readonly string[] {
   const left = onNode.flatMap(({ name, owner }) => (owner?.HasData ? { name, ...owner } : []));
   const newestFirst = left.toSorted((one, other) => Date.parse(other.CreatedAt) - Date.parse(one.CreatedAt));
-  return [...groupBy(newestFirst, ({ Task, Target }) => `${Task} ${Target}`).values()].flatMap((volumes) =>
+  return [...Map.groupBy(newestFirst, ({ Task, Target }) => `${Task} ${Target}`).values()].flatMap((volumes) =>
     volumes.slice(0, 1).map(({ name, Task, Target }) => {
       const named = suggestVolumeName(parseSlot(Task).service, Target);
       return printable(

@@ -1,6 +1,5 @@
 /** The rows of a view, filtered and sorted. Pure. */
 
-import { groupBy } from '../../lib/group-by.ts';
 import type { ClusterUsage, UsageRates } from '../../model/messages/usage.ts';
 import { leadWithCause } from '../../presentation/exit-text.ts';
 import { binarySize, fullText, gaugesOf, optionalPercent, percent } from '../../presentation/figures.ts';
@@ -87,7 +86,7 @@ function services({ state, usage }: Data): Table {
 }
 
 function nodes({ state, usage }: Data): Table {
-  const byNode = groupBy(state.tasks.values(), ({ nodeId }) => nodeId);
+  const byNode = Map.groupBy(state.tasks.values(), ({ nodeId }) => nodeId);
   const rows = sortedByName(state.nodes.values()).map((node): Row => {
     const { id, name, capacity, manager } = node;
     const own = (byNode.get(id) ?? []).filter((task) => !hasEnded(task));

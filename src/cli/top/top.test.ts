@@ -3,7 +3,6 @@ import { PassThrough } from 'node:stream';
 import { stripVTControlCharacters } from 'node:util';
 import { expect, test } from 'vitest';
 import type { Client } from '../../client/index.ts';
-import { deferred } from '../../lib/deferred.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { type ClusterUsage, noUsage } from '../../model/messages/usage.ts';
 import { apiNode, apiService, apiTask, MemorySource } from '../../presentation/testing/source.ts';
@@ -65,7 +64,7 @@ async function start(env = {}, width = 80) {
     onResize: mode('size'),
   };
   const writes: string[] = [];
-  const drawn = deferred<void>();
+  const drawn = Promise.withResolvers<void>();
   const write = (text: unknown) => {
     writes.push(String(text));
     drawn.resolve();

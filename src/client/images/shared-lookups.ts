@@ -1,6 +1,5 @@
 /** Lets the services of one deploy share their lookups, so that an image is looked up once. */
 
-import { groupBy } from '../../lib/group-by.ts';
 import type { ApiDistribution, ServiceDistribution } from '../../model/messages/distribution.ts';
 import type { Client } from '../client.ts';
 import type { LookupClient, LookupRequest } from './lookup.ts';
@@ -10,7 +9,7 @@ const peersMax = 10_000;
 
 /** Makes a client that asks once for each image and login of these lookups. */
 export function shareLookups({ images }: Client, requests: readonly LookupRequest[]): LookupClient {
-  const byImage = groupBy(requests, ({ image }) => image);
+  const byImage = Map.groupBy(requests, ({ image }) => image);
   const given = new Map<string, Promise<ApiDistribution>>();
   const stored = new Map<string, Promise<ServiceDistribution>>();
   // A lookup with a time limit may end early, which must not end one that has none.

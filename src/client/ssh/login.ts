@@ -4,7 +4,6 @@ import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
-import { deferred } from '../../lib/deferred.ts';
 import { realClock } from '../../lib/real.ts';
 import type { SshAddress } from '../address.ts';
 import { findGreetingFlags, greetingLines } from './greeting.ts';
@@ -60,7 +59,7 @@ export interface LoginOptions {
 
 export function logIn(address: SshAddress, script: string, { folder = '', forward, env }: LoginOptions = {}): Login {
   const child = spawn('/bin/sh', ['-c', wrapper, 'sh', folder, ...sshArgs(address, forward)], { env });
-  const [output, ended] = [deferred<Readable | undefined>(), deferred<Ending>()];
+  const [output, ended] = [Promise.withResolvers<Readable | undefined>(), Promise.withResolvers<Ending>()];
   let [greeting, errors] = [Buffer.alloc(0), ''];
   let show = address.onLoginOutput;
   let isLoggedIn = false;

@@ -5,7 +5,6 @@
 
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import { groupBy } from '../../lib/group-by.ts';
 import { quote } from '../../lib/text.ts';
 import type { RunMark, SavedClaim } from '../../model/backups/backup.ts';
 import type { Labels } from '../../model/spec.ts';
@@ -145,7 +144,7 @@ export function filterOwnSnapshots(snapshots: readonly Snapshot[], clusterId: st
 /** Lists the runs that have a manifest, oldest first, with the snapshots that still exist. */
 export function parseRuns(snapshots: readonly Snapshot[]): readonly Run[] {
   const ours = snapshots.filter(({ host, tags }) => host.startsWith(hostPrefix) && tags.includes(formatTag));
-  const byRun = groupBy(ours, (snapshot) => `${snapshot.host} ${readTag(snapshot, 'run')}`);
+  const byRun = Map.groupBy(ours, (snapshot) => `${snapshot.host} ${readTag(snapshot, 'run')}`);
   return [...byRun.values()]
     .flatMap((all) => parseRun(all) ?? [])
     .sort((one, other) => one.number - other.number || one.at - other.at);
@@ -236,7 +235,7 @@ export function countRemovedVolumes({ removed, hasLostImages }: Run): number {
 /** Groups the backups by volume and lineage, each group oldest first. */
 export function groupSeries(runs: readonly Run[]): readonly (readonly SavedVolume[])[] {
   const saved = runs.flatMap(({ volumes }) => volumes);
-  return [...groupBy(saved, ({ volume, lineage }) => `${volume} ${lineage}`).values()];
+  return [...Map.groupBy(saved, ({ volume, lineage }) => `${volume} ${lineage}`).values()];
 }
 
 /** Lists the newest backup of each volume and lineage. */

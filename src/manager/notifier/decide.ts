@@ -4,7 +4,6 @@
  * messages. Pure.
  */
 
-import { groupBy } from '../../lib/group-by.ts';
 import type { Missed, Notice, Notices } from '../../model/cluster/cluster.ts';
 import type { Problem } from '../../model/problem.ts';
 import { isFault, mergeByCause, partsMax, worstFirst } from '../../model/problem.ts';
@@ -91,7 +90,7 @@ export function decideNotification(observation: Observation): Notification {
   const kept = Object.entries(observation.notices).filter(([, { isOver, at }]) => !isOver || now - at < rememberedMs);
   const notices = new Map(kept);
   // Problems are told apart by code and subject, because their texts change with their figures.
-  const present = groupBy(observation.problems.filter(isFault), ({ code, subject }) => `${code} ${subject.id}`);
+  const present = Map.groupBy(observation.problems.filter(isFault), ({ code, subject }) => `${code} ${subject.id}`);
   const keys = [...new Set([...notices.keys(), ...present.keys()])].slice(0, noticesMax);
   const alerts = keys.map((key) => buildAlert(key, present.get(key) ?? [], notices.get(key)));
   const { due, pending } = selectDueChanges(alerts, observation);

@@ -3,7 +3,6 @@
  * its room. Deadlines and waiting commands go by that record. They could not derive it, because the
  * other task may belong to any service, and may be deleted as soon as it has ended.
  */
-import { groupBy } from '../../lib/group-by.ts';
 import type { Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
@@ -39,7 +38,7 @@ class SlowStops {
   constructor(view: ClusterView, tasks: readonly Task[]) {
     this.#view = view;
     this.#byId = new Map(tasks.map((task) => [task.id, task]));
-    this.#byNode = groupBy(tasks, ({ nodeId }) => nodeId);
+    this.#byNode = Map.groupBy(tasks, ({ nodeId }) => nodeId);
   }
 
   /**

@@ -2,7 +2,6 @@
 import { join } from 'node:path';
 import type { LogStore, SnapshotSink, SnapshotStore } from 'raft-ts';
 import { createFileSnapshotStore, createWalLogStore, type FileSystem } from 'raft-ts/wal';
-import { deferred } from '../../lib/deferred.ts';
 import type { Random } from '../../lib/random.ts';
 import { createSealer, type DataKey } from '../../pki/sealer.ts';
 
@@ -67,7 +66,7 @@ class Incoming {
   }
 
   async receive(...[meta, options]: Parameters<SnapshotStore['receive']>): Promise<SnapshotSink> {
-    const over = deferred<void>();
+    const over = Promise.withResolvers<void>();
     this.#sinks.add(over.promise);
     const end = <T>(work: Promise<T>) =>
       work.finally(() => {

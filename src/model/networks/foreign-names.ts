@@ -3,7 +3,6 @@
  * stack. Pure.
  */
 
-import { groupBy } from '../../lib/group-by.ts';
 import { stackLabel } from '../services/labels.ts';
 import type { ServiceSpec } from '../spec.ts';
 import type { IdleAlias } from './aliases.ts';
@@ -34,23 +33,23 @@ export function listForeignNames(
   const uses = specs.flatMap((spec) =>
     networksOf(spec).flatMap(({ Target, Aliases = [] }) => Aliases.map((alias) => ({ spec, network: Target, alias }))),
   );
-  const owners = groupBy(
+  const owners = Map.groupBy(
     uses.filter(({ spec, network, alias }) => !idle.has(`${spec.Name} ${network} ${alias}`)),
     ({ network, alias }) => `${network} ${alias}`,
   );
   const ownersOn = (network: string, name: string) => owners.get(`${network} ${name}`) ?? [];
   // Only a name that two stacks have can mislead, on a network where they meet. Leaving out the
   // rest keeps the work from growing with the square of a stack.
-  const contested = [...groupBy(uses, ({ alias }) => alias).values()]
+  const contested = [...Map.groupBy(uses, ({ alias }) => alias).values()]
     .filter((all) => listStacks(all).length > 1)
     .flat();
   const named = new Set(contested.map(({ spec }) => spec));
-  const byStack = groupBy(
+  const byStack = Map.groupBy(
     specs.filter((spec) => named.has(spec)),
     (spec) => stackOf(spec) ?? '',
   );
   const stacksOn = new Map(
-    [...groupBy(uses, ({ network }) => network)].map(([network, all]) => [network, listStacks(all)]),
+    [...Map.groupBy(uses, ({ network }) => network)].map(([network, all]) => [network, listStacks(all)]),
   );
   return askers.flatMap((asker) => {
     const networks = networksOf(asker).map(({ Target }) => Target);

@@ -1,11 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { deferred } from '../../lib/deferred.ts';
 import { silentLog } from '../../lib/log.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { type Parts, runParts } from './parts.ts';
 
 function world() {
-  const ended = deferred<Error | undefined>();
+  const ended = Promise.withResolvers<Error | undefined>();
   const clock = new VirtualClock();
   const events: string[] = [];
   const part = (name: string) => async () => void events.push(`${name} stopped`);
@@ -38,8 +37,8 @@ describe('the parts of a process', () => {
 
   test('are stopped in the middle of a start that never ends, and nothing is started afterwards', async () => {
     const { ended, events, part, run } = world();
-    const waits = deferred<void>();
-    const starting = deferred<void>();
+    const waits = Promise.withResolvers<void>();
+    const starting = Promise.withResolvers<void>();
     const over = run(async ({ add }) => {
       add(part('network'));
       starting.resolve();

@@ -3,7 +3,6 @@
  * computed when it is read, and only for full access. A command is named only if it gives this task
  * the room. Pure.
  */
-import { groupBy } from '../../lib/group-by.ts';
 import { listed } from '../../lib/listed.ts';
 import { replicasOf } from '../../model/defaults.ts';
 import type { Service, Task } from '../../model/objects.ts';
@@ -66,7 +65,7 @@ function listWays(context: FitContext, task: Task, shortage: Shortage): readonly
   const stopping = shortage.holders.filter((holder) => !isWanted(holder));
   if (stopping.length > 0 && shortage.endsWithout(stopping)) return ['it is free once the stopping tasks have ended'];
   // The services that can best spare a task come first.
-  const services = [...groupBy(shortage.holders, ({ serviceId }) => serviceId).keys()]
+  const services = [...Map.groupBy(shortage.holders, ({ serviceId }) => serviceId).keys()]
     .flatMap((id) => (id === task.serviceId ? [] : (view.get('service', id) ?? [])))
     .filter((one) => one.spec.Mode.Replicated && !usesVolume(one) && !isOneOff(one.spec.Labels))
     .sort((one, other) => replicasOf(other.spec) - replicasOf(one.spec));

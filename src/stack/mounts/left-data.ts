@@ -108,7 +108,7 @@ function withSlotTemplate(name: string, slot: number): string {
 export function findVolumes({ Type, Source }: MountedSource, volumes: readonly ApiVolume[]): readonly ApiVolume[] {
   if (Type !== 'volume' || !Source) return [];
   const parts = Source.split(/(\{\{.*?\}\})/).map((part) => {
-    if (!part.startsWith('{{')) return part.replace(/\W/g, '\\$&');
+    if (!part.startsWith('{{')) return RegExp.escape(part);
     return /^\{\{ *\.Task\.Slot *\}\}$/.test(part) ? '\\d+' : '.+';
   });
   const pattern = new RegExp(`^${parts.join('')}$`);

@@ -2,7 +2,6 @@
  * Lists what the guard would refuse of a whole stack, so that a user learns of all refusals at
  * once. Pure.
  */
-import { groupBy } from '../../lib/group-by.ts';
 import { hasStack, type Named, owns } from '../../model/access.ts';
 import type { AccessRefusal } from '../../model/messages/api-access.ts';
 import type { PlanRequest } from '../../model/messages/control.ts';
@@ -33,7 +32,7 @@ export function listRefusals(
   const { view, access, now } = caller;
   const { limit } = access;
   const refuse = (Kind: string, Name: string, needs: readonly Need[]): readonly AccessRefusal[] =>
-    [...groupBy(needs, ({ key }) => key)].map(([Key, some]) => ({
+    [...Map.groupBy(needs, ({ key }) => key)].map(([Key, some]) => ({
       Kind,
       Name,
       Key,

@@ -1,6 +1,5 @@
 /** The order in which a host's shutdown stops its tasks. Pure. */
 
-import { groupBy } from '../../lib/group-by.ts';
 import { stopGraceMs } from '../../model/defaults.ts';
 import type { AssignedTask } from '../../model/messages/assignment.ts';
 import { isServer } from '../../model/routes/routing.ts';
@@ -39,7 +38,7 @@ const tiers = { movable: 0, other: 1, site: 2, database: 3 } as const;
  * `movableIds` are the tasks that another node would replace at once.
  */
 export function planHalt(tasks: readonly AssignedTask[], movableIds: ReadonlySet<string>): readonly Turn[] {
-  const byService = groupBy(tasks, ({ serviceName }) => serviceName);
+  const byService = Map.groupBy(tasks, ({ serviceName }) => serviceName);
   const entries = tasks.map((task) => ({
     task,
     needs: collectNeeds(task.serviceName, byService),

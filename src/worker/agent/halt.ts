@@ -5,7 +5,6 @@
  */
 
 import { type Clock, deadline, sleep } from '../../lib/clock.ts';
-import { deferred } from '../../lib/deferred.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { Loop } from '../../lib/loop.ts';
@@ -126,7 +125,7 @@ export class Halt {
     await this.#tolerate('asking which tasks can run elsewhere', answerLimitMs, this.#announce());
     // Without an answer, no task counts as movable: only a leader could replace it.
     const turns = planHalt(started, this.#movableIds ?? new Set());
-    const stops = new Map(turns.map(({ task }) => [task.id, deferred<void>()]));
+    const stops = new Map(turns.map(({ task }) => [task.id, Promise.withResolvers<void>()]));
     await Promise.all(
       turns.map(async (turn) => {
         await this.#awaitTurn(turn, Promise.all(turn.after.flatMap((id) => stops.get(id)?.promise ?? [])));

@@ -5,7 +5,6 @@
 
 import { Backoff } from '../../lib/backoff.ts';
 import { type Cancel, type Clock, sleep } from '../../lib/clock.ts';
-import { deferred } from '../../lib/deferred.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
@@ -255,7 +254,7 @@ interface ConnectionOptions {
 /** One stream, from hello to its end. */
 class Connection {
   readonly #options: ConnectionOptions;
-  readonly #end = deferred<End>();
+  readonly #end = Promise.withResolvers<End>();
   #welcomed = false;
   #finished = false;
   #heartbeatMs = 1_000;

@@ -4,7 +4,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Server, ServerCredentials, type ServerDuplexStream, status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
-import { deferred } from '../../lib/deferred.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { Containerd } from './client.ts';
 import { VersionService } from './gen/containerd/version.ts';
@@ -37,7 +36,7 @@ function world() {
 
 /** A server that never answers. */
 function silence() {
-  const [asked, cancelled] = [deferred<void>(), deferred<void>()];
+  const [asked, cancelled] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const handle = (call: ServerCall) => {
     call.on('cancelled', () => cancelled.resolve());
     asked.resolve();

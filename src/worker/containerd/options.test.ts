@@ -3,7 +3,6 @@
  * every other one.
  */
 import { beforeAll, expect, test } from 'vitest';
-import { deferred } from '../../lib/deferred.ts';
 import { silentLog } from '../../lib/log.ts';
 import { taskRules } from '../../model/rules/service.ts';
 import type { Type } from '../../model/rules/types.ts';
@@ -152,7 +151,7 @@ async function carriedOut(spec: TaskSpec): Promise<string> {
           return typeof answer === 'function' ? (answer as (...given: unknown[]) => unknown)(...args) : answer;
         },
     });
-  const ended = deferred<object>();
+  const ended = Promise.withResolvers<object>();
   const process = { pid: 1, status: Status.RUNNING };
   const sandbox = { netnsPath: '/n', hostsPath: '/h', resolvConfPath: '/r', hostnamePath: '/m' };
   const image = {

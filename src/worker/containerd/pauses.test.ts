@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest';
-import { deferred } from '../../lib/deferred.ts';
 import { silentLog } from '../../lib/log.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { Status } from './gen/containerd/task.ts';
@@ -17,7 +16,7 @@ function rig(status: Status = Status.RUNNING) {
   const pauses = new Pauses({ runtime, states: { list: async () => [] }, clock, log: silentLog, freeze });
   /** Returns what ends the export. */
   const hold = async () => {
-    const [begun, over] = [deferred<void>(), deferred<void>()];
+    const [begun, over] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     const done = pauses.during(['t'], new AbortController(), () => (begun.resolve(), over.promise));
     await Promise.race([begun.promise, done]);
     return () => (over.resolve(), clock.settle(done));

@@ -4,7 +4,6 @@
  */
 import { abortable } from '../../lib/abortable.ts';
 import { type Clock, deadline } from '../../lib/clock.ts';
-import { deferred } from '../../lib/deferred.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import type { ExecOptions, Execution } from './port.ts';
 
@@ -12,8 +11,8 @@ const attachMs = 30_000;
 
 export class Foreground {
   readonly #clock: Clock;
-  readonly #client = deferred<{ readonly options: ExecOptions; readonly gone: AbortSignal }>();
-  readonly #execution = deferred<Execution>();
+  readonly #client = Promise.withResolvers<{ readonly options: ExecOptions; readonly gone: AbortSignal }>();
+  readonly #execution = Promise.withResolvers<Execution>();
   #hasClient = false;
   #hasBegun = false;
 

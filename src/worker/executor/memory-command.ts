@@ -1,6 +1,5 @@
 /** Exec for in-memory containers: `cat`, and the commands of `script.ts`. */
 import type { Clock } from '../../lib/clock.ts';
-import { deferred } from '../../lib/deferred.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { Signal } from '../../lib/signal.ts';
 import type { ExecOptions, Execution } from './port.ts';
@@ -25,7 +24,7 @@ export function startCommand(options: ExecOptions, { clock, pid, ended }: Comman
     throw new ClusterError('failed_precondition', text);
   }
   const [stdin, stdout, stderr] = [new MemoryPipe(), new MemoryPipe(), new MemoryPipe()];
-  const exitCode = deferred<number>();
+  const exitCode = Promise.withResolvers<number>();
   const own = new AbortController();
   const kill = () => exit(killedCode);
   const exit = (code: number) => {

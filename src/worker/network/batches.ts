@@ -1,4 +1,3 @@
-import { deferred } from '../../lib/deferred.ts';
 import type { SerialQueue } from '../../lib/serial-queue.ts';
 
 export interface Call<I, O> {
@@ -22,7 +21,7 @@ export class Batches<I, O> {
   }
 
   add(input: I): Promise<O> {
-    const { promise, resolve, reject } = deferred<O>();
+    const { promise, resolve, reject } = Promise.withResolvers<O>();
     this.#waiting.push({ input, resolve, reject });
     if (this.#waiting.length === 1) this.#next();
     return promise;

@@ -2,7 +2,6 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { deferred } from '../../lib/deferred.ts';
 import { silentLog } from '../../lib/log.ts';
 import { seededRandom } from '../../lib/random.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
@@ -84,7 +83,7 @@ describe('a state', () => {
   test('that comes while another is carried out is carried out next, and overtakes those between', async () => {
     const driver = open();
     await driver.start();
-    const gate = deferred<readonly NetworkProblem[]>();
+    const gate = Promise.withResolvers<readonly NetworkProblem[]>();
     host.next = () => gate.promise;
     const all = [driver.apply(version(1))];
     await Promise.resolve();
@@ -179,7 +178,7 @@ describe('containers that come at once', () => {
     const driver = open();
     await driver.start();
     await driver.apply({ ...version(1), self });
-    const gate = deferred<readonly NetworkProblem[]>();
+    const gate = Promise.withResolvers<readonly NetworkProblem[]>();
     host.next = () => gate.promise;
     const busy = driver.apply({ ...version(2), self });
     const unwanted = new AbortController();

@@ -8,7 +8,6 @@ import { createSocket } from 'node:dgram';
 import { encode } from 'dns-packet';
 import { assert } from '../../lib/assert.ts';
 import { type Clock, sleep } from '../../lib/clock.ts';
-import { deferred } from '../../lib/deferred.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import type { Echo, NetworkFacts, Path, ProbeResult } from '../../model/messages/doctor.ts';
@@ -156,7 +155,7 @@ export class Probe {
   }
 
   #startEcho(): Promise<number> {
-    const ready = deferred<number>();
+    const ready = Promise.withResolvers<number>();
     this.#echo = start('unshare', ['--net', ...echoCommand], (line) => {
       if (!/^\d+$/.test(line)) return void this.#senders.add(line);
       this.#pid = Number(line);

@@ -3,7 +3,6 @@ import { Socket } from 'node:net';
 import { describe, expect, test } from 'vitest';
 import type { Clock } from '../../lib/clock.ts';
 import { connectToAny } from '../../lib/connect.ts';
-import { deferred } from '../../lib/deferred.ts';
 import { realClock } from '../../lib/real.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { proxyFor } from '../../model/networks/proxy.ts';
@@ -63,7 +62,7 @@ describe('a request', () => {
 
   test('waits for a cache that fetches first, but not for ever', async () => {
     const clock = new VirtualClock();
-    const answer = deferred<Answer>();
+    const answer = Promise.withResolvers<Answer>();
     const server = await serve('a.test', ({ path }) => (path === '/slow' ? answer.promise : new Promise(() => {})));
     const get = client({}, clock);
     const [slow, never] = [get(`${server.url}/slow`), get(server.url).catch((error) => error)];

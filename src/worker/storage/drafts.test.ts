@@ -2,7 +2,6 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { deferred } from '../../lib/deferred.ts';
 import { silentLog } from '../../lib/log.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import * as files from '../system/files.ts';
@@ -14,7 +13,7 @@ test('finished work does not wait long for the removal of its draft', async () =
   const clock = new VirtualClock();
   const drafts = new Drafts(directory, clock, silentLog);
   await drafts.swept;
-  const [begun, disk] = [deferred<void>(), deferred<void>()];
+  const [begun, disk] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const { removeTree } = files;
   const spy = vi.spyOn(files, 'removeTree').mockImplementation(async (path) => {
     begun.resolve();

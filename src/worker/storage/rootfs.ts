@@ -2,7 +2,6 @@
 import { lstat, readFile, readlink } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { makeFolder } from '../../lib/atomic-file.ts';
-import { deferred } from '../../lib/deferred.ts';
 import { ClusterError, toClusterError } from '../../lib/errors.ts';
 import { isMissing } from '../system/files.ts';
 import { start } from '../system/run.ts';
@@ -36,7 +35,7 @@ export async function withRootfs<T>(
   const { options, directory } = shorten(mount.options);
   const script = 'cd "$4" && mount -t "$1" -o "$2" -- "$3" "$5" && echo $$ && read -r end';
   const args = [mount.type, [access, ...options].join(','), mount.source, directory, scratch];
-  const pid = deferred<string>();
+  const pid = Promise.withResolvers<string>();
   const holder = start('unshare', ['--mount', 'sh', '-c', script, 'sh', ...args], pid.resolve);
   holder.ended.catch((cause: unknown) => {
     const { kind, message } = toClusterError(cause);

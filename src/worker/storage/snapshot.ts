@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { makeFolder } from '../../lib/atomic-file.ts';
 import type { Clock } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import { groupBy } from '../../lib/group-by.ts';
 import { embed } from '../system/embedded.ts';
 import { commonFunctions, formatSettledAt } from './changed-files.ts';
 import { checkRoom, measureRoom, runConfined } from './confined.ts';
@@ -47,7 +46,7 @@ export async function takeSnapshot(snapshot: Snapshot): Promise<void> {
   const { names, into, whilePaused } = snapshot;
   for (const name of names)
     for (const folder of ['_data', 'source/_data']) await makeFolder(join(into(name), name, folder));
-  for (const [draft, onDisk] of groupBy(names, into)) {
+  for (const [draft, onDisk] of Map.groupBy(names, into)) {
     let bytes = 0;
     for (const name of onDisk) bytes += await measureCertainBytes(snapshot, name);
     await checkRoom(draft, bytes);

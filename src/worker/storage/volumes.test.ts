@@ -3,7 +3,6 @@ import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { type Deferred, deferred } from '../../lib/deferred.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { type Log, silentLog } from '../../lib/log.ts';
 import { realClock } from '../../lib/real.ts';
@@ -45,9 +44,9 @@ test("a task takes its anonymous volumes along, but no named one that begins wit
 /** Holds each program until the test resolves or rejects its `turn`. */
 function holdPrograms() {
   const { runUnqueued } = programs;
-  const held: { readonly words: readonly unknown[]; readonly turn: Deferred<void> }[] = [];
+  const held: { readonly words: readonly unknown[]; readonly turn: PromiseWithResolvers<void> }[] = [];
   const spy = vi.spyOn(programs, 'runUnqueued').mockImplementation(async (program, args, options) => {
-    const turn = deferred<void>();
+    const turn = Promise.withResolvers<void>();
     held.push({ words: [program, ...args], turn });
     await turn.promise;
     return runUnqueued(program, args, options);

@@ -1,7 +1,6 @@
 import { existsSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { deferred } from '../../lib/deferred.ts';
 import { run, start } from './run.ts';
 
 const shellOf = async () => Number(await run('sh', ['-c', 'echo $PPID']));
@@ -74,7 +73,7 @@ describe('a program', () => {
 describe('more programs than there are shells', () => {
   /** Programs that run at the same time, so that the last one has a new shell. */
   async function occupy(count: number) {
-    const told = Array.from({ length: count }, () => deferred<string>());
+    const told = Array.from({ length: count }, () => Promise.withResolvers<string>());
     const running = told.map(({ resolve }) => start('sh', ['-c', 'echo $PPID; read -r end'], resolve));
     const shells = (await Promise.all(told.map(({ promise }) => promise))).map(Number);
     const end = async () => {
@@ -103,7 +102,7 @@ describe('a program that goes on', () => {
 
   test('is heard line by line, and ends on request', async () => {
     const lines: string[] = [];
-    const second = deferred<void>();
+    const second = Promise.withResolvers<void>();
     const program = start('sh', ['-c', 'echo one; echo two; read -r end'], (line) => {
       if (lines.push(line) === 2) second.resolve();
     });

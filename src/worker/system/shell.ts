@@ -10,7 +10,6 @@ import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { assert } from '../../lib/assert.ts';
-import { type Deferred, deferred } from '../../lib/deferred.ts';
 import { ClusterError, invalid, messageOf } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import { realRandom } from '../../lib/real.ts';
@@ -42,7 +41,7 @@ export interface Result {
 }
 
 interface Job {
-  readonly result: Deferred<Result>;
+  readonly result: PromiseWithResolvers<Result>;
   readonly onLine: ((line: string) => void) | undefined;
   /** Stdout, exit code and stderr, as received so far. */
   readonly parts: Buffer[][];
@@ -141,7 +140,7 @@ export class Shell {
     assert(this.#isAlive && this.#job === undefined, 'a shell runs one program at a time');
     const bad = words.filter((word) => typeof word === 'string').find((word) => /[\n\0]/.test(word));
     if (bad !== undefined) throw invalid(`${quote(bad)} is more than one line`);
-    const result = deferred<Result>();
+    const result = Promise.withResolvers<Result>();
     this.#job = { result, onLine, parts: [[]], bytes: 0 };
     const texts = words.map((word) => (typeof word === 'string' ? word : word.text));
     const lineCounts = texts.map((text) => text.split('\n').length);

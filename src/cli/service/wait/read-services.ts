@@ -3,7 +3,6 @@
 import type { ApiNode, ApiService, ApiTask, Client } from '../../../client/index.ts';
 import { inParts } from '../../../client/request.ts';
 import { isKind } from '../../../lib/errors.ts';
-import { groupBy } from '../../../lib/group-by.ts';
 import { hasRestartLimit } from '../../../tasks/outcome.ts';
 import { acceptsOldCode, type Outcome } from './outcome.ts';
 
@@ -36,7 +35,7 @@ export async function readServices(
   const again = new Set(stale.map(([one]) => one));
   const [nodes, latest] = await Promise.all([listNodesOf(client, tasks), findServices(client, [...again])]);
   const nodeById = new Map(nodes.map((node) => [node.ID, node]));
-  const tasksByService = groupBy(tasks, ({ ServiceID }) => ServiceID);
+  const tasksByService = Map.groupBy(tasks, ({ ServiceID }) => ServiceID);
   for (const [one, first] of found) {
     const service = again.has(one) ? latest.get(one) : first;
     if (service?.Version.Index !== first.Version.Index) continue;
@@ -83,7 +82,7 @@ async function listServices(client: Client, open: readonly Outcome[]): Promise<r
 
 /** Lists the tasks that count for each service. Errors: `not_found` if a service is gone by now. */
 async function listTasks(client: Client, found: ReadonlyMap<Outcome, ApiService>): Promise<readonly ApiTask[]> {
-  const groups = groupBy([...found], ([{ target }, one]) =>
+  const groups = Map.groupBy([...found], ([{ target }, one]) =>
     acceptsOldCode(target, one) || one.Stopped ? 'all' : 'new',
   );
   const lists = [...groups].map(([versions, group]) =>

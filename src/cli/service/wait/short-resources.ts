@@ -1,6 +1,5 @@
 /** Tells a waiting user which resource is short, since the task's error has only Swarm's words. */
 import type { ApiTask, Client } from '../../../client/index.ts';
-import { groupBy } from '../../../lib/group-by.ts';
 import { listed } from '../../../lib/listed.ts';
 import { plural, printable } from '../../../lib/text.ts';
 import type { NodeFit } from '../../../model/messages/explain.ts';
@@ -44,7 +43,7 @@ export class ShortResources {
 
 function describeShortage(full: readonly NodeFit[]): readonly string[] {
   const shown = full.slice(0, nodesShownMax);
-  const reasons = [...groupBy(shown, ({ Reason }) => Reason)].map(
+  const reasons = [...Map.groupBy(shown, ({ Reason }) => Reason)].map(
     ([reason, nodes]) => `  ${listed(nodes.map(({ Hostname }) => Hostname))}: ${reason}`,
   );
   const more = full.length > shown.length ? [`  and ${plural(full.length - shown.length, 'more node')}`] : [];

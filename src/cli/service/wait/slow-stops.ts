@@ -2,7 +2,6 @@
 
 import type { ApiService, ApiTask } from '../../../client/index.ts';
 import { inParts } from '../../../client/request.ts';
-import { groupBy } from '../../../lib/group-by.ts';
 import { listed } from '../../../lib/listed.ts';
 import { printable } from '../../../lib/text.ts';
 import { defaultStopGrace, stopGraceMs } from '../../../model/defaults.ts';
@@ -79,7 +78,7 @@ export class SlowStops {
       this.#takeIfDue(ID, stopGraceMs(Spec) * 1e6 > defaultStopGrace ? quickStopMs : usualStopMs),
     );
     const lines: string[] = [];
-    for (const [id, own] of groupBy(due, ({ ServiceID }) => ServiceID))
+    for (const [id, own] of Map.groupBy(due, ({ ServiceID }) => ServiceID))
       lines.push(describeStops(own, await this.#findService(id)));
     const isGranted = stopping.some(({ ID, Spec: spec, ServiceID }) => {
       const serviceLabels = this.#services.get(ServiceID)?.Spec.Labels ?? {};

@@ -2,7 +2,6 @@
 import { isAbsolute } from 'node:path';
 import type { ApiRevision } from '../../../client/index.ts';
 import { defined } from '../../../lib/defined.ts';
-import { groupBy } from '../../../lib/group-by.ts';
 import { listed } from '../../../lib/listed.ts';
 import { isRecord } from '../../../lib/record.ts';
 import { digestIn, imageIn } from '../../../model/releases/image-pin.ts';
@@ -48,7 +47,7 @@ export async function warnOfAncestors(
 ): Promise<readonly Notice[]> {
   const folders = listSourceFolders(loaded);
   const notices: Notice[] = [];
-  for (const group of groupBy([...changes], ([, { Old, New }]) => `${Old} ${New}`).values()) {
+  for (const group of Map.groupBy([...changes], ([, { Old, New }]) => `${Old} ${New}`).values()) {
     const { Old, New } = group[0]?.[1] ?? {};
     if (Old === undefined || New === undefined) continue;
     const move = `this deploy takes ${listed(group.map(([name]) => name))} from commit ${shortenCommit(Old)}`;

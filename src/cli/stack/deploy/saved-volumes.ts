@@ -7,7 +7,6 @@ import type { Client } from '../../../client/index.ts';
 import { deadline } from '../../../lib/clock.ts';
 import { compareStrings } from '../../../lib/compare.ts';
 import { messageOf } from '../../../lib/errors.ts';
-import { groupBy } from '../../../lib/group-by.ts';
 import { listed } from '../../../lib/listed.ts';
 import { humanSize } from '../../../lib/text.ts';
 import { backupSettings, otherBackupsPage } from '../../../model/backups/settings.ts';
@@ -52,7 +51,9 @@ export async function findSavedVolumes(ctx: Context, deploy: Deploy): Promise<Re
   });
   const warningsOf = (volumes: readonly AddedVolume[]) =>
     volumes.flatMap((one) => warnOfEmptyStart(one, listing, ctx.clock.now()));
-  return new Map([...groupBy(absent, ({ service }) => service)].map(([name, volumes]) => [name, warningsOf(volumes)]));
+  return new Map(
+    [...Map.groupBy(absent, ({ service }) => service)].map(([name, volumes]) => [name, warningsOf(volumes)]),
+  );
 }
 
 /** Whether a new service mounts a local volume that a node has already. Never fails. */

@@ -1,6 +1,5 @@
 /** What a service is meant to be, and what it was before, in the words of a stack file. */
 
-import { groupBy } from '../../../lib/group-by.ts';
 import type { ApiSchedule } from '../../../model/messages/schedule.ts';
 import type { Level } from '../../../presentation/health.ts';
 import { runTexts } from '../../../presentation/schedule.ts';
@@ -48,7 +47,7 @@ export function Definition({ definition }: Pick<ServiceDetails, 'definition'>) {
     const source = Field.replace(/type$/, 'source');
     return definition.some((one) => one.Field === source) ? [] : { Field: source, New: '(anonymous volume)' };
   });
-  const byGroup = groupBy(settings, ({ Field }) => groups.findLast(([, prefix]) => prefix.test(Field))?.[0] ?? '');
+  const byGroup = Map.groupBy(settings, ({ Field }) => groups.findLast(([, prefix]) => prefix.test(Field))?.[0] ?? '');
   return (
     <div class="definition">
       {groups

@@ -1,5 +1,4 @@
 import { useState } from 'preact/hooks';
-import { groupBy } from '../../../lib/group-by.ts';
 import type { ApiEvent } from '../../../model/messages/api-types.ts';
 import { describeEvent } from '../../../presentation/event-text.ts';
 import type { ClusterState } from '../../../presentation/state.ts';
@@ -39,7 +38,7 @@ export function Events({ state, selection, latest }: { state: ClusterState; sele
       {rows.length === 0 && error === '' && (
         <Empty>{items.length === 0 ? 'Waiting for events…' : 'No event matches the filter.'}</Empty>
       )}
-      {[...groupBy(rows, ({ event }) => dayFormat.format(timeOf(event)))].map(([day, ofDay]) => (
+      {[...Map.groupBy(rows, ({ event }) => dayFormat.format(timeOf(event)))].map(([day, ofDay]) => (
         <div key={day} class="events">
           <p class="muted">{day}</p>
           <ol aria-label={day}>

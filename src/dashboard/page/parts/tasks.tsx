@@ -1,6 +1,5 @@
 /** Tasks as the screens of services, nodes and tasks show them. */
 
-import { groupBy } from '../../../lib/group-by.ts';
 import type { TaskExplanation } from '../../../model/messages/explain.ts';
 import type { ClusterUsage, UsageRates } from '../../../model/messages/usage.ts';
 import { readPendingReason } from '../../../presentation/explain.ts';
@@ -75,7 +74,7 @@ export function Waiting({ tasks, withAdvice = false }: { tasks: readonly TaskExp
   const task = tasks.find(({ Nodes }) => Nodes !== undefined) ?? tasks[0];
   if (task === undefined) return null;
   const refusing = (task.Nodes ?? []).filter(({ Filter }) => Filter !== '');
-  const reasons = [...groupBy(refusing, ({ Filter }) => Filter).values()];
+  const reasons = [...Map.groupBy(refusing, ({ Filter }) => Filter).values()];
   const wait = task.Outline?.summary ?? task.WaitsFor;
   const reason = readPendingReason(wait);
   const [more, verb] = tasks.length > 1 ? [` and ${tasks.length - 1} more`, 'wait'] : ['', 'waits'];

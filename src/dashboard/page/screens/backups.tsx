@@ -1,6 +1,5 @@
 /** Scheduled backups: their settings, their problems, and what the repository has. */
 
-import { groupBy } from '../../../lib/group-by.ts';
 import { capitalize, humanSize } from '../../../lib/text.ts';
 import type { BackupRun } from '../../../model/messages/backups.ts';
 import { formatLongestPause, formatOutcome, rateRun } from '../../../presentation/backups.ts';
@@ -103,7 +102,7 @@ function Runs({ runs }: { runs: readonly BackupRun[] }) {
 function SavedVolumes({ runs }: { runs: readonly BackupRun[] }) {
   const saved = runs.flatMap((run) => run.Volumes.map((volume) => ({ run, volume })));
   // Replicas can each own a volume of the same name.
-  const histories = groupBy(saved, ({ volume }) => `${volume.Name} ${volume.Slots}`);
+  const histories = Map.groupBy(saved, ({ volume }) => `${volume.Name} ${volume.Slots}`);
   const rows = [...histories].flatMap(([id, [newest, ...earlier]]) =>
     newest ? { ...newest, id, name: newest.volume.Name, count: earlier.length + 1 } : [],
   );

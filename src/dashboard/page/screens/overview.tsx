@@ -1,7 +1,6 @@
 /** The whole cluster at a glance. A change of a task draws only the card of its node again. */
 import { Component } from 'preact';
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
-import { groupBy } from '../../../lib/group-by.ts';
 import { addUsage, type ClusterUsage, noUsage } from '../../../model/messages/usage.ts';
 import { fullText, gaugesOf, resources } from '../../../presentation/figures.ts';
 import { nodeStatus, replicasText, serviceStatus, taskStatus, troubleFirst } from '../../../presentation/health.ts';
@@ -38,7 +37,10 @@ export function Overview({ state }: { state: ClusterState }) {
     () => troubleFirst(sortedByName(state.nodes.values()), (node) => nodeStatus(node, [], [])),
     [state.nodes],
   );
-  const tasks = useMemo(() => groupBy(currentTasks([...state.tasks.values()]), ({ nodeId }) => nodeId), [state.tasks]);
+  const tasks = useMemo(
+    () => Map.groupBy(currentTasks([...state.tasks.values()]), ({ nodeId }) => nodeId),
+    [state.tasks],
+  );
   const usage = useUsage({}).data;
   const unplaced = tasks.get('');
   const gauged = nodes.map((node) => ({ node, gauges: gaugesOf(node.capacity, usage?.nodes[node.id]) }));

@@ -1,5 +1,4 @@
 import { useState } from 'preact/hooks';
-import { groupBy } from '../../../lib/group-by.ts';
 import { capitalize } from '../../../lib/text.ts';
 import type { ServiceExplanation } from '../../../model/messages/explain.ts';
 import { isTrouble, replicasText, serviceStatus } from '../../../presentation/health.ts';
@@ -144,7 +143,7 @@ function Pending({ state, explanation: { Tasks } }: { state: ClusterState; expla
   if (waiting.length === 0) return null;
   return (
     <Section title="Pending">
-      {[...groupBy(waiting, ({ WaitsFor }) => WaitsFor)].slice(0, cardsMax).map(([reason, tasks]) => (
+      {[...Map.groupBy(waiting, ({ WaitsFor }) => WaitsFor)].slice(0, cardsMax).map(([reason, tasks]) => (
         <Waiting key={reason} tasks={tasks} />
       ))}
     </Section>
@@ -156,7 +155,7 @@ function LatestFailure({ state, task }: { state: ClusterState; task: TaskRow }) 
 }
 
 function Failures({ title, state, failures }: { title: string; state: ClusterState; failures: readonly TaskRow[] }) {
-  const kinds = [...groupBy(failures, (task) => task.error).values()].slice(0, cardsMax);
+  const kinds = [...Map.groupBy(failures, (task) => task.error).values()].slice(0, cardsMax);
   if (kinds.length === 0) return null;
   return (
     <Section title={title} note={failures.length > kinds.length && `${failures.length}, the latest of each kind`}>

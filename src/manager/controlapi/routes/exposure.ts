@@ -1,5 +1,4 @@
 /** Warnings about what routes serve, to whom and where. None of them changes anything. Pure. */
-import { groupBy } from '../../../lib/group-by.ts';
 import type { Node, Service } from '../../../model/objects.ts';
 import { describeBypassingPort } from '../../../model/routes/bypass.ts';
 import { listProtections, type Route, routeAddress } from '../../../model/routes/route.ts';
@@ -26,7 +25,7 @@ const stackOf = ({ spec }: Service) => spec.Labels[stackLabel];
  */
 export function findExposures(before: ClusterView, after: ClusterView): readonly Exposure[] {
   const known = new Set(clusterRoutes(before).map(({ route }) => routeAddress(route)));
-  const hosts = groupBy(clusterRoutes(after), ({ route }) => route.host);
+  const hosts = Map.groupBy(clusterRoutes(after), ({ route }) => route.host);
   const ofRoutes = [...hosts.values()].flatMap((ofHost) =>
     ofHost.flatMap((one) => [
       ...warnOfOpenPath(one, listShorterRoutes(one.route, hosts)),

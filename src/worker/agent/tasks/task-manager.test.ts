@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
 import { sleep } from '../../../lib/clock.ts';
-import { deferred } from '../../../lib/deferred.ts';
 import { ClusterError } from '../../../lib/errors.ts';
 import { seededRandom } from '../../../lib/random.ts';
 import { Semaphore } from '../../../lib/semaphore.ts';
@@ -79,7 +78,7 @@ test.each([
 test('a task that waits for its storage lets other tasks prepare', async () => {
   const clock = new VirtualClock();
   const task = assignedTask('t');
-  const [preparing, storage] = [new Semaphore(1), deferred<void>()];
+  const [preparing, storage] = [new Semaphore(1), Promise.withResolvers<void>()];
   const states: number[] = [];
   const done = async () => undefined;
   const manager = new TaskManager({

@@ -1,12 +1,11 @@
 import { PassThrough } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { deferred } from '../../../lib/deferred.ts';
 import { VirtualClock } from '../../../lib/testing/virtual-clock.ts';
 import { outputUntil } from './command-output.ts';
 
 function command() {
-  const [clock, pipe, exit] = [new VirtualClock(), new PassThrough(), deferred<number>()];
+  const [clock, pipe, exit] = [new VirtualClock(), new PassThrough(), Promise.withResolvers<number>()];
   const pass = async (ms: number) => {
     await nextTurn();
     await clock.advance(ms);

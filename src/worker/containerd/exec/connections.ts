@@ -6,7 +6,6 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { makeFolder } from '../../../lib/atomic-file.ts';
-import { deferred } from '../../../lib/deferred.ts';
 import { ClusterError } from '../../../lib/errors.ts';
 import type { Connection } from '../../executor/port.ts';
 import { type EmbeddedProgram, embed } from '../../system/embedded.ts';
@@ -43,7 +42,7 @@ export class Connections {
   async #start(key: string, [network = '', port = '']: readonly string[]): Promise<string> {
     await makeFolder(this.#directory, 0o700);
     const path = join(this.#directory, `${this.#started++}`);
-    const ready = deferred<string>();
+    const ready = Promise.withResolvers<string>();
     const node = [process.execPath, '--max-old-space-size=32', '-e', program];
     const { ended } = start('nsenter', [network, ...node, path, port], () => ready.resolve(path));
     const forget = () => void this.#helpers.delete(key);

@@ -5,7 +5,6 @@ import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { abortable } from '../../../lib/abortable.ts';
 import { makeFolder } from '../../../lib/atomic-file.ts';
-import { deferred } from '../../../lib/deferred.ts';
 import { ClusterError, type ErrorKind, messageOf } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/ids.ts';
 import { Semaphore } from '../../../lib/semaphore.ts';
@@ -46,7 +45,7 @@ export class Copies {
 
   /** Starts a copy once it has its turn: see `Executor.copies`. */
   start(request: CopyRequest, signal: AbortSignal): Promise<Copy> {
-    const begun = deferred<Copy>();
+    const begun = Promise.withResolvers<Copy>();
     this.#turns.run(() => this.#run(request, signal, begun.resolve), signal).catch(begun.reject);
     return begun.promise;
   }
@@ -56,7 +55,7 @@ export class Copies {
     await makeFolder(this.#directory, 0o700);
     await removeTree(job.socket);
     const namespace = await this.#openNamespace(request.taskId);
-    const connected = deferred<Socket>();
+    const connected = Promise.withResolvers<Socket>();
     const server = createServer({ allowHalfOpen: true }, (socket) => {
       connected.resolve(socket.on('error', () => {})); // the exit of the process says what failed
     });

@@ -1,6 +1,5 @@
 /** A one-off task has pipes to its client in place of a log, so that any bytes pass unchanged. */
 import { join } from 'node:path';
-import { deferred } from '../../../lib/deferred.ts';
 import type { AssignedTask } from '../../../model/messages/assignment.ts';
 import { Foreground, noClient } from '../../executor/foreground.ts';
 import { removeTree } from '../../system/files.ts';
@@ -17,8 +16,8 @@ export class OneOff {
   readonly foreground: Foreground;
   readonly #context: ExecutorContext;
   readonly #task: AssignedTask;
-  readonly #exitCode = deferred<number>();
-  readonly #stopping = deferred<void>();
+  readonly #exitCode = Promise.withResolvers<number>();
+  readonly #stopping = Promise.withResolvers<void>();
   #pipes: OpenPipes | undefined;
   #isRead = false;
 

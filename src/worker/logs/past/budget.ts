@@ -1,5 +1,4 @@
 /** Decides which past logs a node deletes. Pure. */
-import { groupBy } from '../../../lib/group-by.ts';
 import { type DiskRoom, freePercent, fullBelowPercent } from '../../../model/images/blob-store.ts';
 import { pastFilesMax } from '../../../model/log-read.ts';
 
@@ -55,7 +54,7 @@ function trim(
   let excess = sum(files) - limit;
   if (excess <= 0) return files;
   const newestFirst = files.toSorted((a, b) => b.writtenAt - a.writtenAt);
-  const groups = [...groupBy(newestFirst, ({ group }) => group)].map(([name, own]) => ({
+  const groups = [...Map.groupBy(newestFirst, ({ group }) => group)].map(([name, own]) => ({
     name,
     left: [...own],
     weight: sum(own),

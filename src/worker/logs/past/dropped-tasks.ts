@@ -1,6 +1,5 @@
 /** The logs of tasks that the history has dropped, in files `SERVICE.DROPPED_AT.TASK.SLOT.BACK`. */
 import { stat } from 'node:fs/promises';
-import { groupBy } from '../../../lib/group-by.ts';
 import type { PastRead } from '../../../model/log-read.ts';
 import type { AssignedTask, LogLine, LogQuery } from '../../../model/messages/assignment.ts';
 import type { PastLogs } from '../../executor/port.ts';
@@ -79,7 +78,7 @@ export class DroppedTasks implements PastLogs {
   #findDropped({ serviceId, listedIds }: PastRead, since: number): readonly Found[] {
     if (serviceId === undefined) return [];
     const names = this.#folder.list(serviceId).flatMap(({ name, addedAt }) => (addedAt < since ? [] : name));
-    const kept = [...groupBy(names, (name) => name.slice(0, name.lastIndexOf('.')))].map(([prefix, own]): Found => {
+    const kept = [...Map.groupBy(names, (name) => name.slice(0, name.lastIndexOf('.')))].map(([prefix, own]): Found => {
       const [, , taskId = '', slot] = prefix.split('.');
       const filesMax = 1 + Math.max(...own.map((name) => Number(/\.(\d{1,4})$/.exec(name)?.[1] ?? 0)));
       const getPath = (back: number): string => this.#folder.getPath(`${prefix}.${back}`);

@@ -9,7 +9,6 @@ import { createSocket } from 'node:dgram';
 import { connect } from 'node:net';
 import { assert } from '../../../lib/assert.ts';
 import { type Clock, sleep } from '../../../lib/clock.ts';
-import { deferred } from '../../../lib/deferred.ts';
 import type { Random } from '../../../lib/random.ts';
 import { answers, isTruncated, type Query, rcode, rcodeOf, withId, withLength } from './message.ts';
 import { Silence } from './silence.ts';
@@ -79,7 +78,7 @@ export class Forwarder {
 
   async #askAll(request: ForwardRequest): Promise<Buffer | undefined> {
     const { clock, hostResolvers } = this.#options;
-    const final = deferred<Buffer>();
+    const final = Promise.withResolvers<Buffer>();
     const all: Promise<void>[] = [];
     let last: Buffer | undefined;
     const take = (answer: Buffer | undefined) => {

@@ -1,18 +1,17 @@
 import { expect, test } from 'vitest';
-import { deferred } from '../../../lib/deferred.ts';
 import { realClock } from '../../../lib/real.ts';
 import { anything, firewallRules, routing, Watch } from './watch.ts';
 
 /** A clock that gives its timers to the test. */
 function handClock() {
-  let next = deferred<{ readonly delayMs: number; readonly run: () => void }>();
+  let next = Promise.withResolvers<{ readonly delayMs: number; readonly run: () => void }>();
   const timer = (delayMs: number, run: () => void) => {
     next.resolve({ delayMs, run });
     return () => {};
   };
   const take = async () => {
     const set = await next.promise;
-    next = deferred();
+    next = Promise.withResolvers();
     return set;
   };
   return { clock: { ...realClock, timer }, take };
