@@ -1,5 +1,5 @@
 /** Whatever is sent, the answer is a documented error or a success, in Docker's form. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { TestApi } from './testing/fake-node.ts';
 
@@ -58,7 +58,7 @@ describe('hostile requests', () => {
   test('bodies of any shape never crash a handler', async () => {
     const api = await TestApi.make();
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.constantFrom(...posts),
         fc.oneof(
           document.map((d) => JSON.stringify(d)),

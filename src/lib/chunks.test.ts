@@ -1,5 +1,5 @@
 import { Readable } from 'node:stream';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { LineSplitter, readUpTo } from './chunks.ts';
 
@@ -15,7 +15,7 @@ function cut(bytes: Buffer, places: readonly number[]): Buffer[] {
 }
 
 test('any chunking gives the same bytes up to the limit, and none beyond it', async () => {
-  const property = fc.asyncProperty(texts, cuts, fc.integer({ min: -2, max: 2 }), async (text, places, room) => {
+  const property = fc.property(texts, cuts, fc.integer({ min: -2, max: 2 }), async (text, places, room) => {
     const bytes = Buffer.from(text);
     const bytesMax = Math.max(0, bytes.length + room);
     const read = await readUpTo(Readable.from(cut(bytes, places)), bytesMax);
@@ -30,7 +30,7 @@ test('an endless stream is closed at the limit', async () => {
   expect(endless.destroyed).toBe(true);
 });
 
-test('any chunking gives the same lines, up to the first that is too long', () => {
+test('any chunking gives the same lines, up to the first that is too long', async () => {
   const property = fc.property(texts, cuts, fc.nat(20), (text, places, charsMax) => {
     const splitter = new LineSplitter({ charsMax, tooLong, fatal: true });
     const found: unknown[] = [];
@@ -44,7 +44,7 @@ test('any chunking gives the same lines, up to the first that is too long', () =
     const long = lines.findIndex((line) => line.length > charsMax);
     expect(found).toEqual(long < 0 ? lines : [...lines.slice(0, long), tooLong()]);
   });
-  fc.assert(property, options);
+  await fc.assert(property, options);
 });
 
 test('bytes that are not UTF-8 are replaced, unless they are fatal', () => {

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import { checksumOf, entryTypes, padding, readTar, type TarEntry, tarHeader, toByteString } from './tar.ts';
 
@@ -55,14 +55,14 @@ function seal(archive: Buffer): Buffer {
 }
 
 test('what is written is read back, however the stream is cut, with or without the end', async () => {
-  const property = fc.asyncProperty(lists, fc.integer({ min: 7, max: 3000 }), fc.nat(3), async (list, length, ends) => {
+  const property = fc.property(lists, fc.integer({ min: 7, max: 3000 }), fc.nat(3), async (list, length, ends) => {
     expect(await read(Buffer.concat([write(list), Buffer.alloc(512 * ends)]), length)).toEqual(expected(list));
   });
   await fc.assert(property, runs);
 });
 
 test('content that is not read is skipped', async () => {
-  const property = fc.asyncProperty(lists, async (list) => {
+  const property = fc.property(lists, async (list) => {
     const found = [];
     for await (const { entry } of readTar(pieces(write(list), 700))) found.push(entry);
     expect(found).toEqual(list);
@@ -71,7 +71,7 @@ test('content that is not read is skipped', async () => {
 });
 
 test('an archive that ends within an entry is refused', async () => {
-  const property = fc.asyncProperty(entries, fc.nat(), fc.boolean(), async (entry, cut, isAtBlock) => {
+  const property = fc.property(entries, fc.nat(), fc.boolean(), async (entry, cut, isAtBlock) => {
     const archive = write([entry]);
     const at = 1 + (cut % (archive.length - 1));
     const end = isAtBlock && at > 512 ? at - (at % 512) : at;
@@ -86,7 +86,7 @@ test.each([200, 2000])('%i bytes of another format are refused with the formats 
 
 test('a header with a changed byte is refused', async () => {
   const places = fc.nat(511).filter((at) => at < 148 || at >= 156);
-  const property = fc.asyncProperty(entries, places, fc.integer({ min: 1, max: 255 }), async (entry, at, bits) => {
+  const property = fc.property(entries, places, fc.integer({ min: 1, max: 255 }), async (entry, at, bits) => {
     const archive = write([entry]);
     archive.writeUInt8(archive.readUInt8(at) ^ bits, at);
     await expect(read(archive)).rejects.toThrow('a header is damaged');
@@ -99,7 +99,7 @@ test('any header with a right checksum gives sound entries or a refusal', async 
   const places = fc.oneof(fc.integer({ min: 100, max: 156 }), fc.constantFrom(124, 156), fc.nat(1023));
   const changes = fc.array(fc.tuple(places, values), { maxLength: 6 });
   const outcomes = new Set<string>();
-  const property = fc.asyncProperty(lists, changes, async (list, changed) => {
+  const property = fc.property(lists, changes, async (list, changed) => {
     const archive = write(list);
     for (const [at, value] of changed) archive[at] = value;
     const found = await read(seal(archive)).catch((error: unknown) => {
@@ -126,7 +126,7 @@ function pax(key: string, value: string, entry: TarEntry): Buffer {
 }
 
 test('records of pax override the next entry, and no other', async () => {
-  const property = fc.asyncProperty(entries, entries, id, async (one, other, uid) => {
+  const property = fc.property(entries, entries, id, async (one, other, uid) => {
     const short = { ...one, name: 'short' };
     const archive = Buffer.concat([pax('path', one.name, one), pax('uid', `${uid}`, one), write([short, other])]);
     expect(await read(archive)).toMatchObject([{ ...one, uid }, other]);
@@ -135,7 +135,7 @@ test('records of pax override the next entry, and no other', async () => {
 });
 
 test('a size of more than 8 GiB is kept, and an extended header of that size is refused unread', async () => {
-  const [some = expect.fail()] = fc.sample(entries, { seed: 1, numRuns: 1 });
+  const [some = expect.fail()] = await fc.sample(entries, { seed: 1, numRuns: 1 });
   const header = tarHeader({ ...some, name: 'large', target: '', type: 'file', size: 2 ** 40 });
   expect((await readTar(pieces(header, 512)).next()).value).toMatchObject({ entry: { size: 2 ** 40 } });
   header.write('x', 156);
@@ -143,7 +143,7 @@ test('a size of more than 8 GiB is kept, and an extended header of that size is 
 });
 
 test('only a backup may have over 1 MB of attributes for a file, and the records around them hold', async () => {
-  const [some = expect.fail()] = fc.sample(entries, { seed: 1, numRuns: 1 });
+  const [some = expect.fail()] = await fc.sample(entries, { seed: 1, numRuns: 1 });
   const attribute = `${'60000 SCHILY.xattr.user.note='.padEnd(59_999, '\n1 ')}\n`;
   const build = (records: string) => {
     const header = tarHeader({ ...some, name: 'pax', target: '', size: records.length });

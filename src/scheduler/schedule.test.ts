@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Node, Task } from '../model/objects.ts';
 import type { EndpointSpec, TaskSpec } from '../model/spec.ts';
@@ -171,8 +171,8 @@ const shape = fc.record({
   availability: fc.constantFrom('active' as const, 'active' as const, 'drain' as const),
 });
 
-test('property: placed nodes pass all filters; what is left over fits nowhere', () => {
-  fc.assert(
+test('property: placed nodes pass all filters; what is left over fits nowhere', async () => {
+  await fc.assert(
     fc.property(
       fc.array(shape, { maxLength: 12 }),
       fc.integer({ min: 1, max: 40 }),
@@ -206,8 +206,8 @@ test('property: placed nodes pass all filters; what is left over fits nowhere', 
   );
 });
 
-test('property: without constraints the spread is even to one task, and the same every time', () => {
-  fc.assert(
+test('property: without constraints the spread is even to one task, and the same every time', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 15 }), fc.integer({ min: 0, max: 60 }), (nodes, count) => {
       const make = () => infos(...Array.from({ length: nodes }, (_, at) => node(`n${at}`)));
       const [all, again] = [make(), make()];

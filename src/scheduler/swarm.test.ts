@@ -1,6 +1,6 @@
 /** Behaviours of Swarm's scheduler. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { nginx, World } from '../manager/orchestrator/testing/world.ts';
 import type { Node, Task } from '../model/objects.ts';
@@ -370,7 +370,7 @@ describe('accounting', () => {
   /**
    * Whatever happens to tasks: the index that received each change equals one made from the end.
    */
-  test('property: the index is exact under every path', () => {
+  test('property: the index is exact under every path', async () => {
     const states = [TaskState.pending, TaskState.assigned, TaskState.running, TaskState.failed, TaskState.shutdown];
     const desiredStates = [
       TaskState.ready,
@@ -394,7 +394,7 @@ describe('accounting', () => {
      * it is then.
      */
     const build = fc.record({ unobserved: fc.nat(8), reads: fc.array(fc.nat(20), { minLength: 10, maxLength: 10 }) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 40, size: 'max' }), build, (changes, { unobserved, reads }) => {
         const index = ClusterIndex.of([node('n1'), node('n2')], [], 0);
         const tasks = new Map<string, Task>();

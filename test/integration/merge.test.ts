@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, describe, expect, test } from 'vitest';
 import { buildShape, fileShape } from '../../src/stack/file/schema.ts';
 import { loadStack, planBuilds, planStack } from '../../src/stack/index.ts';
@@ -141,7 +141,7 @@ describe.skipIf(!compose)('as in Compose', () => {
         ),
       );
       expect(
-        await findDifferences(fc.sample(fc.tuple(...cases), { seed, numRuns: 2, unbiased: true }).flat(), how),
+        await findDifferences((await fc.sample(fc.tuple(...cases), { seed, numRuns: 2, unbiased: true })).flat(), how),
       ).toEqual([]);
     },
   );

@@ -1,6 +1,6 @@
 /** Seeded properties of the parsers of flags, templates, schedules, streams and packets. */
 import { decode, encode } from 'dns-packet';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { frame } from '../../src/api/logs/frame.ts';
 import { CliError } from '../../src/cli/failure.ts';
@@ -33,7 +33,7 @@ const wordsOf = (text: string) => text.split(' ');
 function holds(claim: string, inputs, check): void {
   test(claim, () =>
     fc.assert(
-      fc.asyncProperty(inputs, async (input) => void (await check(input))),
+      fc.property(inputs, async (input) => void (await check(input))),
       runs,
     ),
   );

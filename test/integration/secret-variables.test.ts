@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { TestApi } from '../../src/api/testing/fake-node.ts';
 import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
@@ -52,9 +52,9 @@ describe('the value', () => {
     expect(read(content)).toBe(`URL=${value}`);
   });
 
-  test('is any text that ends in a newline, without that newline', () => {
+  test('is any text that ends in a newline, without that newline', async () => {
     const texts = fc.string({ unit: 'binary' }).filter((text) => !/\0|^\ufeff|\r$/.test(text));
-    fc.assert(
+    await fc.assert(
       fc.property(texts, (text) => read(`${text}\n`) === `URL=${text}`),
       { seed: 1 },
     );

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   CodecError,
@@ -20,8 +20,8 @@ import { conf, entry, id, message, meta, number } from './fuzz/arbitrary.ts';
 const parameters = { seed: 7, numRuns: 300 };
 
 describe('the codec', () => {
-  test('gives back every message it encoded', () => {
-    fc.assert(
+  test('gives back every message it encoded', async () => {
+    await fc.assert(
       fc.property(fc.array(message, { maxLength: 6 }), (batch) => {
         expect(decodeBatch(encodeBatch(batch))).toEqual(batch);
         for (const one of batch) expect(decodeMessage(encodeMessage(one))).toEqual(one);
@@ -30,8 +30,8 @@ describe('the codec', () => {
     );
   });
 
-  test('gives back entries, states, configurations and snapshot references', () => {
-    fc.assert(
+  test('gives back entries, states, configurations and snapshot references', async () => {
+    await fc.assert(
       fc.property(entry, id, number, conf, meta, (one, { term, index }, vote, state, snapshot) => {
         const hardState = { term, vote, commit: index };
         expect(decodeEntry(encodeEntry(one))).toEqual(one);
@@ -43,7 +43,7 @@ describe('the codec', () => {
     );
   });
 
-  test('meets arbitrary and damaged bytes with a result or a CodecError, nothing else', () => {
+  test('meets arbitrary and damaged bytes with a result or a CodecError, nothing else', async () => {
     const survives = (input: Uint8Array) => {
       try {
         decodeBatch(input);
@@ -51,8 +51,8 @@ describe('the codec', () => {
         expect(error).toBeInstanceOf(CodecError);
       }
     };
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), survives), { seed: 7, numRuns: 3000 });
-    fc.assert(
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), survives), { seed: 7, numRuns: 3000 });
+    await fc.assert(
       fc.property(fc.array(message, { minLength: 1, maxLength: 3 }), fc.nat(), fc.nat(255), (batch, at, byte) => {
         const encoded = encodeBatch(batch);
         encoded[at % encoded.length] = byte;

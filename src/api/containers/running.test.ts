@@ -153,7 +153,9 @@ describe('attach and other streams', () => {
       const stream = await api.node.openStream('');
       stream.send = () => {}; // the node never answers
       const opened = Promise.withResolvers<NodeStream>();
-      api.app.server.once('connection', (socket) => socket.on('close', () => setImmediate(opened.resolve, stream)));
+      api.app.server.once('connection', (socket) =>
+        socket.on('close', () => setImmediate(() => opened.resolve(stream))),
+      );
       const asked = request({ socketPath, path: `/containers/web/${path}` })
         .on('error', () => {})
         .end();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { entriesOf } from './env-file.ts';
 import { parseVariables, withVariables } from './settings.ts';
@@ -7,14 +7,14 @@ const options = { seed: 32, numRuns: 300 };
 const text = fc.string({ unit: fc.constantFrom(...'ABü \t\n\r#;=$`"\'\\'), maxLength: 30 });
 const variables = fc.dictionary(fc.stringMatching(/^[A-C]{1,2}$/), text);
 
-test('saved values come back, and the others stay', () => {
+test('saved values come back, and the others stay', async () => {
   const property = fc.property(variables, variables, (first, second) => {
     expect(parseVariables(withVariables(withVariables('# note\n', first), second))).toEqual({ ...first, ...second });
   });
-  fc.assert(property, options);
+  await fc.assert(property, options);
 });
 
-test('any text is entries, comments and blanks, and each entry knows its line', () => {
+test('any text is entries, comments and blanks, and each entry knows its line', async () => {
   const property = fc.property(text, (written) => {
     let from = 0;
     for (const { start, end, line } of [...entriesOf(written), { start: written.length, end: 0, line: undefined }]) {
@@ -28,7 +28,7 @@ test('any text is entries, comments and blanks, and each entry knows its line', 
       from = end;
     }
   });
-  fc.assert(property, options);
+  await fc.assert(property, options);
 });
 
 test('a value with a million blanks is read', () => {

@@ -1,6 +1,6 @@
 /** What a terminal gets, and that a pipe gets none of it. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import { makeWay } from '../../model/problem-text.ts';
 import { linesOf } from '../../stack/deploy/notices.ts';
@@ -276,11 +276,11 @@ test('a long error goes below its row rather than into a narrow column', () => {
   ).toBe(`NAME\n${name}\n    ERROR: ${error}\n`);
 });
 
-test('any table fits, and keeps each word whole', () => {
+test('any table fits, and keeps each word whole', async () => {
   const cell = fc.array(fc.stringMatching(/^[a-z_.-]{1,26}$/), { maxLength: 5 }).map((words) => words.join(' '));
   const body = fc.array(fc.array(cell, { minLength: 6, maxLength: 6 }), { maxLength: 4 });
   const listWords = (text: string) => text.match(/[a-z_.-]+/g)?.sort();
-  fc.assert(
+  await fc.assert(
     fc.property(body, fc.integer({ min: 30, max: 120 }), (rows, width) => {
       const { text } = fitTable([[...'ABCDEF'], ...rows], width, []);
       expect(text.split('\n').filter(({ length }) => length > width)).toEqual([]);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ClusterError } from '../../lib/errors.ts';
 import { Ring } from '../../model/networks/address-ring.ts';
@@ -265,7 +265,7 @@ async function heal(run: Run): Promise<void> {
 test('whatever happens: no address has two owners or is used again too soon, none is lost, and everything is given in the end', async () => {
   const history = fc.array(event, { minLength: 5, maxLength: 40 });
   await fc.assert(
-    fc.asyncProperty(history, async (events) => {
+    fc.property(history, async (events) => {
       const world = new World();
       const shaky = new Shaky(world);
       const witness = new Witness(world);
@@ -317,10 +317,10 @@ async function assertNoLeak(run: Run): Promise<void> {
   await put(run, { id: 's1', networks: ['b'], replicas: 4, image: 1, endpoint: {} });
 }
 
-test('a ring gives every address once before it gives one again, and none that is excluded', () => {
+test('a ring gives every address once before it gives one again, and none that is excluded', async () => {
   const subnet = { subnet: '10.0.0.0/27', gateway: '10.0.0.5', range: '10.0.0.0/28', reserved: ['10.0.0.7'] };
   const usable = [1, 2, 3, 4, 6, 8, 9, 10, 11, 12, 13, 14, 15].map((at) => `10.0.0.${at}/27`);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.nat(20), { maxLength: 60 }), (steps) => {
       const ring = new Ring(subnet);
       const held: string[] = [];
@@ -350,7 +350,7 @@ test('a ring gives every address once before it gives one again, and none that i
   );
 });
 
-test('the first free block of a pool is the one that a look at all of them finds, also where some are shared', () => {
+test('the first free block of a pool is the one that a look at all of them finds, also where some are shared', async () => {
   const pool = { family: 4 as const, base: 0n, prefix: 24, size: 256n };
   const block = fc
     .record({ prefix: fc.integer({ min: 26, max: 32 }), at: fc.nat(255) })
@@ -360,12 +360,12 @@ test('the first free block of a pool is the one that a look at all of them finds
     block.map((one) => ({ add: one })),
     fc.nat(10).map((at) => ({ remove: at })),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(step, { maxLength: 30, size: 'max' }),
       fc.integer({ min: 26, max: 32 }),
       block,
-      fc.infiniteStream(fc.nat()),
+      fc.iterator(fc.nat(), { minLength: Number.POSITIVE_INFINITY }),
       (steps, prefix, reserved, order) => {
         const subnets = new SubnetPool();
         const taken: { owner: string; block: typeof reserved }[] = [];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { backupSettings } from '../../model/backups/settings.ts';
 import { parseRuns } from './catalogue.ts';
@@ -85,10 +85,10 @@ test('what no manifest names goes, unless it is of another cluster or program', 
   ]);
 });
 
-test("whatever the clocks say, the newest run stays whole, and each volume's last backup usable", () => {
+test("whatever the clocks say, the newest run stays whole, and each volume's last backup usable", async () => {
   const volumes = fc.array(fc.record({ volume: fc.constantFrom('a', 'b'), createdAt: fc.nat(2) }), { maxLength: 3 });
   const runs = fc.array(fc.record({ day: fc.nat(60), volumes, isCut: fc.boolean() }), { maxLength: 12 });
-  fc.assert(
+  await fc.assert(
     fc.property(runs, fc.constantFrom('1h', '2d', '1d,2w'), (all, keep) => {
       const shelf = new Shelf();
       const last = new Map<string, string>();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { listGroupsToSave } from '../../volumes/backups.ts';
 import { SaveQueue } from './save-queue.ts';
@@ -36,8 +36,8 @@ test('slots connect volumes, also by way of others, but not by way of one that i
   expect(listGroupsToSave(viewOf(node), node)).toEqual([['a', 'b', 'c'], ['live'], ['d']]);
 });
 
-test('each volume is in one group, and no slot in two', () => {
-  fc.assert(
+test('each volume is in one group, and no slot in two', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.subarray(['a.1', 'b.1', 'c.1', 'd.1', 'e.1', 'f.1'], { maxLength: 2 })), (slots) => {
       const node = nodeOf('n1', { ...slots });
       const groups = listGroupsToSave(viewOf(node), node);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Task } from '../../model/objects.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
@@ -98,7 +98,7 @@ async function heal(world: World): Promise<void> {
 
 test('all modes: one task per slot, convergence after healing, then no action, under any leader', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(event, { minLength: 5, maxLength: 40 }), async (events) => {
+    fc.property(fc.array(event, { minLength: 5, maxLength: 40 }), async (events) => {
       const world = new World();
       for (const id of nodeIds) await world.node(id, { Labels: { fit: '1' } });
       await world.start();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { replicasOf } from '../../model/defaults.ts';
 import type { Task } from '../../model/objects.ts';
@@ -75,7 +75,7 @@ async function heal(world: World): Promise<void> {
 
 test('whatever happens: one wanted task per slot, convergence after healing, then no action', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(event, { minLength: 5, maxLength: 40 }), async (events) => {
+    fc.property(fc.array(event, { minLength: 5, maxLength: 40 }), async (events) => {
       const world = new World();
       for (const id of nodeIds) await world.node(id);
       await world.start();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { TaskState } from '../../model/task-state.ts';
 import { crowding } from '../../scheduler/index.ts';
@@ -119,7 +119,7 @@ test('one run spreads over zones and nodes, and a second one has nothing to do',
   const services = fc.array(fc.tuple(fc.integer({ min: 1, max: 9 }), fc.boolean()), { minLength: 1, maxLength: 4 });
   const byZone = nginx({ Placement: { Preferences: [{ Spread: { SpreadDescriptor: 'node.labels.zone' } }] } });
   const gap = (counts: number[]) => Math.max(...counts) - Math.min(...counts);
-  const property = fc.asyncProperty(zones, services, async (names, all) => {
+  const property = fc.property(zones, services, async (names, all) => {
     const specs = all.map(([count, isZoned], at) => [
       `s${at}`,
       { ...replicas(count), TaskTemplate: isZoned ? byZone : nginx() },

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Task } from '../../model/objects.ts';
 import { groupKey } from '../../scheduler/index.ts';
@@ -38,7 +38,7 @@ describe('tasks that wait', () => {
     expect(seen).toEqual([['t1']]);
   });
 
-  test('property: groups are those of a look at all tasks, whatever came and went', () => {
+  test('property: groups are those of a look at all tasks, whatever came and went', async () => {
     const step = fc.record({
       at: fc.nat(9),
       group: fc.nat(2),
@@ -46,7 +46,7 @@ describe('tasks that wait', () => {
       what: fc.constantFrom('put', 'put', 'delete', 'tried'),
     });
     const freed = new Set(['n1']);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
         const pending = new Pending();
         const all = new Map<string, Task>();

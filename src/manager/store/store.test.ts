@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ClusterError } from '../../lib/errors.ts';
 import type { Config, Node, Service, TableName, Task } from '../../model/objects.ts';
@@ -362,13 +362,13 @@ describe('apply', () => {
     ]);
   });
 
-  test('throws on bytes it cannot read, and changes nothing', () => {
+  test('throws on bytes it cannot read, and changes nothing', async () => {
     const store = local();
     const good = store.encode([{ table: 'task', action: 'create', id: 't1', expected: 0, object: task('t1') }], 1);
     expect(() => store.apply(1, Buffer.from(Buffer.from(good).toString().replace('"v":1', '"v":9')))).toThrow(
       /format 9 .* upgrade tscluster/,
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat({ max: good.length - 1 }), (length) => {
         expect(() => store.apply(1, good.subarray(0, length))).toThrow();
         expect(store.view.count('task')).toBe(0);
@@ -618,7 +618,7 @@ describe('properties', () => {
   test('replicas that apply the same entries are identical, also through a snapshot in the middle, and indexes are right', async () => {
     const verdicts = new Set<boolean>();
     await fc.assert(
-      fc.asyncProperty(log, fc.nat({ max: 40 }), fc.integer({ min: 1, max: 999 }), async (entries, cut, piece) => {
+      fc.property(log, fc.nat({ max: 40 }), fc.integer({ min: 1, max: 999 }), async (entries, cut, piece) => {
         const [leader, follower] = [local(), local()];
         let late = local();
         for (const [at, operations] of entries.entries()) {
@@ -643,8 +643,8 @@ describe('properties', () => {
     expect(verdicts).toEqual(new Set([true, false]));
   });
 
-  test('a refused entry leaves no trace', () => {
-    fc.assert(
+  test('a refused entry leaves no trace', async () => {
+    await fc.assert(
       fc.property(log, (entries) => {
         const store = local();
         for (const [at, operations] of entries.entries()) {
@@ -660,7 +660,7 @@ describe('properties', () => {
 
   test('a transaction reads what it would read after its commit', async () => {
     await fc.assert(
-      fc.asyncProperty(log, fc.array(operation, { maxLength: 8 }), async (entries, operations) => {
+      fc.property(log, fc.array(operation, { maxLength: 8 }), async (entries, operations) => {
         const store = local();
         for (const [at, some] of entries.entries()) {
           store.apply(at + 1, { changes: some.map((one) => changeOf(store.view, one)), now: at });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { decodeText } from '../../lib/decode.ts';
 import { ClusterError } from '../../lib/errors.ts';
@@ -80,23 +80,23 @@ describe('properties', () => {
       'f',
     );
 
-  test('any value comes back from double quotes, however the file is saved', () => {
+  test('any value comes back from double quotes, however the file is saved', async () => {
     const property = fc.property(variablesOf(textOf(...marks, '\n')), saved, (variables, form) => {
       const lines = Object.entries(variables).map(([name, value]) => `${name}="${value.replace(/[\\"$]/g, '\\$&')}"`);
       expect(dotenv(file(lines, form))).toEqual(variables);
     });
-    fc.assert(property, options);
+    await fc.assert(property, options);
   });
 
-  test('any value of one line comes back from the raw syntax, however the file is saved', () => {
+  test('any value of one line comes back from the raw syntax, however the file is saved', async () => {
     const property = fc.property(variablesOf(textOf(...marks)), saved, (variables, form) => {
       const lines = Object.entries(variables).map(([name, value]) => `${name}=${value}`);
       expect(raw(file(lines, form))).toEqual(variables);
     });
-    fc.assert(property, options);
+    await fc.assert(property, options);
   });
 
-  test.each([dotenv, raw])('any text gives values or names a line, and no message has a value (%#)', (parse) => {
+  test.each([dotenv, raw])('any text gives values or names a line, and no message has a value (%#)', async (parse) => {
     const property = fc.property(
       textOf(...marks, '\n', 'export '),
       textOf(...marks.filter((mark) => !'{?'.includes(mark))),
@@ -111,6 +111,6 @@ describe('properties', () => {
         expect(said.filter((text) => /=hush|hush["']/.test(text))).toEqual([]);
       },
     );
-    fc.assert(property, options);
+    await fc.assert(property, options);
   });
 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { interpolate } from './interpolate.ts';
 
@@ -29,9 +29,9 @@ describe('interpolation', () => {
     expect(() => interpolate('${EMPTY:?}', variables, ['x'])).toThrow('x: required variable EMPTY is missing a value');
   });
 
-  test('any text either gives a string or a clear error', () => {
+  test('any text either gives a string or a clear error', async () => {
     const pieces = fc.array(fc.constantFrom('$', '{', '}', ':', '-', '?', '+', 'A', 'UNSET', ' '), { maxLength: 12 });
-    fc.assert(
+    await fc.assert(
       fc.property(pieces, (parts) => {
         try {
           expect(typeof interpolate(parts.join(''), variables)).toBe('string');

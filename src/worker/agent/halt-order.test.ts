@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { assignedTask } from '../testing/tasks.ts';
 import { planHalt, shutdownLimitMs, type Turn } from './halt-order.ts';
@@ -79,7 +79,7 @@ test("a task's latest signal leaves time for its grace period and for those of i
   expect(planHalt(tasks, new Set()).map(({ signalByMs }) => signalByMs / minuteMs)).toEqual([-7.5, 12.5, 27.5]);
 });
 
-test('whatever the dependencies, every task gets a turn in time, and none before its dependant', () => {
+test('whatever the dependencies, every task gets a turn in time, and none before its dependant', async () => {
   const names = ['a', 'b', 'c', 'd', 'e', 'f'];
   const facts = fc.record({
     upstream: fc.subarray(names, { maxLength: 2 }),
@@ -100,5 +100,5 @@ test('whatever the dependencies, every task gets a turn in time, and none before
       for (const name of task.upstream) expect(placeOf(task.id)).toBeLessThanOrEqual(placeOf(name));
     }
   };
-  fc.assert(fc.property(fc.array(facts, { minLength: 6, maxLength: 6 }), fc.subarray(names), check), { seed: 1 });
+  await fc.assert(fc.property(fc.array(facts, { minLength: 6, maxLength: 6 }), fc.subarray(names), check), { seed: 1 });
 });

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { run, start } from './run.ts';
 
@@ -37,7 +37,7 @@ describe('a program', () => {
     const word = fc.string({ unit: 'binary' }).filter((text) => !/[\n\0]/.test(text));
     const hostile = ['$(reboot)', '`id`', "'; id; '", '"', '\\', '\\n', '-n', '*', '', ' a  b ', '<&0', 'é\u0081'];
     const words = fc.array(fc.oneof(word, fc.constantFrom(...hostile)), { minLength: 1, maxLength: 12 });
-    const check = fc.asyncProperty(words, async (list) => {
+    const check = fc.property(words, async (list) => {
       expect(await given(list)).toBe(list.map((one) => `<${one}>\n`).join(''));
     });
     await fc.assert(check, { numRuns: 30, examples: [[hostile]] });

@@ -1,5 +1,5 @@
 /** Valid values of everything that is encoded, and ways to spoil their encodings. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Entry, Message } from '../../src/index.ts';
 
 export const number = fc.oneof(fc.nat(200), fc.maxSafeNat());

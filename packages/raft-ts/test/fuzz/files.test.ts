@@ -1,5 +1,5 @@
 /** Hostile bytes in the files of a log and of a snapshot. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { OpenedLog, Sealer, SnapshotMeta } from '../../src/index.ts';
 import type { FileHandle, FileSystem } from '../../src/wal/index.ts';
@@ -94,7 +94,7 @@ describe('the log reader', () => {
     const known = new Map([...(whole?.retained ?? []), ...(whole?.entries ?? [])].map((one) => [one.index, one]));
     let refused = 0;
     await fc.assert(
-      fc.asyncProperty(fc.nat(paths.length - 1), fc.nat(paths.length - 1), spoils, async (which, from, how) => {
+      fc.property(fc.nat(paths.length - 1), fc.nat(paths.length - 1), spoils, async (which, from, how) => {
         const path = paths[which] ?? '';
         const bytes = spoil(files.get(path) ?? new Uint8Array(0), how, files.get(paths[from] ?? ''));
         const fileSystem = new Watched(new Map(files).set(path, bytes));
@@ -111,7 +111,7 @@ describe('the log reader', () => {
 
   test('meets arbitrary files with a typed error', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.uint8Array({ maxLength: 300 }), async (bytes) => {
+      fc.property(fc.uint8Array({ maxLength: 300 }), async (bytes) => {
         const fileSystem = new Watched([[`${directory}/0000000000000001.wal`, bytes]]);
         expect((await inspectLog({ directory, fileSystem })).corruption).toBeDefined();
         expect(await opened(fileSystem)).toBeUndefined();
@@ -122,7 +122,7 @@ describe('the log reader', () => {
 
   test('meets records whose checksums are right and whose content is not', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.uint8Array({ minLength: 1, maxLength: 80 }), async (body) => {
+      fc.property(fc.uint8Array({ minLength: 1, maxLength: 80 }), async (body) => {
         const bytes = new Uint8Array(segmentHeaderSize + align(recordHeaderSize + body.length));
         const header = encodeSegmentHeader({ number: 1, firstSequence: 1, previousCrc: 0 });
         bytes.set(header.bytes);
@@ -140,7 +140,7 @@ describe('the log reader', () => {
     const keep: Sealer = { seal: (plain) => plain, open: (sealed) => sealed };
     const files = await logFiles(keep);
     await fc.assert(
-      fc.asyncProperty(fc.uint8Array({ maxLength: 60 }), async (nonsense) => {
+      fc.property(fc.uint8Array({ maxLength: 60 }), async (nonsense) => {
         await opened(new Watched(files), { ...keep, open: () => nonsense });
       }),
       { seed: 24, numRuns: 200 },
@@ -187,7 +187,7 @@ describe('the snapshot reader', () => {
   test('gives the payload or a typed error for spoiled files, and reads in bounds', async () => {
     const { path, id, bytes } = await stored();
     await fc.assert(
-      fc.asyncProperty(spoils, async (how) => {
+      fc.property(spoils, async (how) => {
         const fileSystem = new Watched([[path, spoil(bytes, how)]]);
         const found = await read(fileSystem, id);
         if (found !== undefined) expect(Buffer.compare(found, payload)).toBe(0);
@@ -202,7 +202,7 @@ describe('the snapshot reader', () => {
   test('meets arbitrary files and a sealer that opens to nonsense', async () => {
     const { path, id, bytes } = await stored();
     await fc.assert(
-      fc.asyncProperty(fc.uint8Array({ maxLength: 200 }), async (nonsense) => {
+      fc.property(fc.uint8Array({ maxLength: 200 }), async (nonsense) => {
         expect(await read(new Watched([[path, nonsense]]), id)).toBeUndefined();
         const sealer: Sealer = { seal: (plain) => plain, open: () => nonsense };
         expect(await read(new Watched([[path, bytes]]), id, sealer)).toBeUndefined();
@@ -220,7 +220,7 @@ describe('the snapshot reader', () => {
     const [name = ''] = await fileSystem.list('/s');
     const bytes = new Uint8Array(fileSystem.peek(`/s/${name}`) ?? []);
     await fc.assert(
-      fc.asyncProperty(spoils, async (how) => {
+      fc.property(spoils, async (how) => {
         const watched = new Watched([[`/s/${name}`, spoil(bytes, how)]]);
         const store = createFileSnapshotStore({ directory: '/s', fileSystem: watched });
         const again = await store.receive(incoming, { resume: true });

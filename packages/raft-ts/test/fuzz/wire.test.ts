@@ -1,5 +1,5 @@
 /** Hostile bytes where encoded values are expected. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Writer } from '../../src/codec/wire.ts';
 import type { Message } from '../../src/index.ts';
@@ -97,22 +97,22 @@ const formats: readonly (readonly [string, Decode, fc.Arbitrary<Uint8Array>])[] 
 ];
 
 describe.each(formats)('the decoder of a %s', (_name, decode, valid) => {
-  test('meets arbitrary bytes with a value or a typed error', () => {
-    fc.assert(
+  test('meets arbitrary bytes with a value or a typed error', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => survives(decode, bytes)),
       { seed: 1, numRuns: 1000 },
     );
   });
 
-  test('meets spoiled encodings with a value or a typed error', () => {
-    fc.assert(
+  test('meets spoiled encodings with a value or a typed error', async () => {
+    await fc.assert(
       fc.property(valid, valid, spoils, (bytes, other, how) => survives(decode, spoil(bytes, how, other))),
       { seed: 2, numRuns: 1500 },
     );
   });
 
-  test('takes valid encodings', () => {
-    fc.assert(
+  test('takes valid encodings', async () => {
+    await fc.assert(
       fc.property(valid, (bytes) => {
         expect(() => decode(bytes)).not.toThrow();
       }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Model, Operation, RegisterInput, RegisterOutput } from 'raft-ts/sim';
 import { checkLinearizable, registerModel, seededRandom } from 'raft-ts/sim';
 import { describe, expect, test } from 'vitest';
@@ -163,10 +163,10 @@ describe('against every order, tried one by one', () => {
       return { process, input, output: open === 0 ? undefined : output, call, return: end };
     });
 
-  test('the verdict on random histories of a register is the same', () => {
+  test('the verdict on random histories of a register is the same', async () => {
     const seen = { linearizable: 0, 'not-linearizable': 0, unknown: 0 };
     const { readOnly: _, ...plain } = registerModel;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(operation, { maxLength: 7 }), (history) => {
         const expected = isLinearizable(registerModel, history) ? 'linearizable' : 'not-linearizable';
         seen[expected] += 1;
@@ -178,7 +178,7 @@ describe('against every order, tried one by one', () => {
     expect(Math.min(seen.linearizable, seen['not-linearizable'])).toBeGreaterThan(500);
   });
 
-  test('the verdict on random histories of keyed counters is the same', () => {
+  test('the verdict on random histories of keyed counters is the same', async () => {
     const counted = fc
       .record({ key: fc.constantFrom('a', 'b'), add: fc.nat(2), output: fc.nat(3), call: fc.nat(9), lasts: fc.nat(6) })
       .map(({ key, add, output, call, lasts }): Operation<CounterInput, number> => {
@@ -192,7 +192,7 @@ describe('against every order, tried one by one', () => {
         };
       });
     const seen = { linearizable: 0, 'not-linearizable': 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(counted, { maxLength: 7 }), (history) => {
         const expected = isLinearizable(counterModel, history) ? 'linearizable' : 'not-linearizable';
         seen[expected] += 1;

@@ -1,6 +1,6 @@
 import { Duplex, PassThrough } from 'node:stream';
 import { setImmediate as settle } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { encodeBatch } from '../../src/codec/message.ts';
 import type { Message } from '../../src/index.ts';
@@ -17,9 +17,9 @@ function bytesOf(frames: readonly Uint8Array[]): Buffer {
 }
 
 describe('frames', () => {
-  test('arrive whole and in order, wherever the bytes are cut', () => {
+  test('arrive whole and in order, wherever the bytes are cut', async () => {
     const sizes = fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 30 })), sizes, (frames, cuts) => {
         const [socket, bytes] = [new PassThrough(), bytesOf(frames)];
         const got: Uint8Array[] = [];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { ConfChange, ConfState, Entry, OpenedLog } from '../../src/index.ts';
 import { changeConf, decodeConfChange, encodeConfChange } from '../../src/index.ts';
@@ -93,9 +93,9 @@ describe('a forced new cluster', () => {
     expect(() => forceNewCluster({ hardState: { term: 0, vote: 0, commit: 0 }, entries: [] }, 1)).toThrow('is empty');
   });
 
-  test('any valid configuration comes down to the one voter', () => {
+  test('any valid configuration comes down to the one voter', async () => {
     const ids = fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(ids, ids, fc.integer({ min: 1, max: 9 }), (voters, learners, id) => {
         fc.pre(voters.length > 0);
         const conf = confOf({ voters, learners: learners.filter((learner) => !voters.includes(learner)) });

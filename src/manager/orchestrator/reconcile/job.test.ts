@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { jobSizeOf } from '../../../model/defaults.ts';
 import type { Service, Task } from '../../../model/objects.ts';
@@ -83,7 +83,7 @@ function taskOf(id: string, { slot, iteration: jobIteration, state, desired, att
   };
 }
 
-test('property: what is known slot by slot says the same as a look at all tasks, whatever came and went', () => {
+test('property: what is known slot by slot says the same as a look at all tasks, whatever came and went', async () => {
   const { pending, running, complete, failed, shutdown, remove } = TaskState;
   const shape = fc.record({
     slot: fc.nat(9),
@@ -94,7 +94,7 @@ test('property: what is known slot by slot says the same as a look at all tasks,
   });
   const step = fc.record({ at: fc.nat(14), gone: fc.nat(3).map((one) => one === 0), shape });
   const size = fc.tuple(fc.nat(6), fc.nat(12));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60, size: 'max' }), size, fc.nat(20), (steps, [atOnce, total], from) => {
       const service = jobOf(atOnce, total);
       const tasks = new Map<string, Task>();

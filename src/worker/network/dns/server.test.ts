@@ -2,7 +2,7 @@ import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { decode, encode } from 'dns-packet';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { silentLog } from '../../../lib/log.ts';
 import { seededRandom } from '../../../lib/random.ts';
@@ -212,7 +212,7 @@ describe('hostile packets', () => {
         for (const [at, value] of changes) packet[at % packet.length] = value;
         return packet;
       });
-    const packets = fc.sample(
+    const packets = await fc.sample(
       fc.oneof(
         bytes.map((each) => Buffer.from(each)),
         mutated,

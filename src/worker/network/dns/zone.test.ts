@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { quarantineMs } from '../../../model/networks/network.ts';
 import { changesBetween, Deriver, type NameRecords, noRecords, parts } from './records.ts';
@@ -286,8 +286,8 @@ describe('changes', () => {
       ...[2, 3, 4, 5, 6, 7].map((n) => reverse(zone, `172.28.1.${at}`, `${n}.1.0.10.in-addr.arpa`) !== undefined),
     ]);
 
-  test('any series of changes leads to the same names as the last state sent at once, in parts of any size', () => {
-    fc.assert(
+  test('any series of changes leads to the same names as the last state sent at once, in parts of any size', async () => {
+    await fc.assert(
       fc.property(fc.array(states, { minLength: 2, maxLength: 5 }), fc.integer({ min: 1, max: 4 }), (series, size) => {
         const deriver = new Deriver();
         const zone = new Zone();
@@ -303,8 +303,8 @@ describe('changes', () => {
     );
   });
 
-  test('every address that an asker gets is on a network that it is on', () => {
-    fc.assert(
+  test('every address that an asker gets is on a network that it is on', async () => {
+    await fc.assert(
       fc.property(states, (state) => {
         const own = (networkId: string) => `10.0.${ids.indexOf(networkId)}.0`;
         // Addresses that show their network.
