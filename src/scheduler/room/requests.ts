@@ -14,6 +14,7 @@ import { slotOutcome } from '../../tasks/outcome.ts';
 import { isCancelled } from '../../tasks/releases/migration.ts';
 import { type Slot, slotKey, tasksInSlot } from '../../tasks/slot.ts';
 import { isKept, isOnNode, isWanted, waitOf } from '../../tasks/task.ts';
+import { getRoomId } from './ids.ts';
 import { getRoom, listOngoingTasks, needsRoom } from './kept.ts';
 import { type Bond, findBond, type SpecBonds } from './only-node.ts';
 
@@ -61,7 +62,7 @@ export function listRoomRequests(
   const next = tasks.some(isWanted) ? tasks.findLast(awaitsNode) : imagineGlobalTask(service, slot, tasks);
   if (next === undefined || !needsRoom(next)) return [];
   const bond = findBond(view, next, known);
-  return bond === undefined ? [] : [{ ...bond, task: { ...next, id: `room of ${slotKey(service.id, slot)}` } }];
+  return bond === undefined ? [] : [{ ...bond, task: { ...next, id: getRoomId(slotKey(service.id, slot)) } }];
 }
 
 /** Whether the room's last task has left it, and its node is still a place for the slot. */
@@ -78,7 +79,7 @@ function requestKeptRoom(
 ): RoomRequest {
   const spec = { ...task.spec, Resources: defined({ Reservations: reservations }) };
   const leftAt = view.get('task', taskId)?.status.timestamp ?? task.meta.createdAt;
-  return { nodeId, reason: 'kept', leftAt, task: { ...task, id: `room of ${taskId}`, spec, endpoint } };
+  return { nodeId, reason: 'kept', leftAt, task: { ...task, id: getRoomId(taskId), spec, endpoint } };
 }
 
 /**
