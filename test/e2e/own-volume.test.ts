@@ -81,7 +81,7 @@ test('it waits for a stalled daemon, says so, and goes on in the same container'
   );
   process.kill(pid, 'SIGCONT');
   expect(await rowsOn(home)).toBe('first\n');
-  await eventually(warnings).toBe('');
+  await eventually(() => warnings()).toBe('');
   expect(await containers(hosts, home)).toEqual(before);
 });
 
@@ -106,14 +106,14 @@ test('it finds its data under a new name after a job has mounted the volume on e
   const mount = '--stop-grace-period 0s --mount source=data,target=/data busybox';
   await ok(`service create --name save --mode global-job ${mount} true`);
   await ok('service rm save');
-  await eventually(warnings).toContain(`node ${other.name} has another copy`);
+  await eventually(() => warnings()).toContain(`node ${other.name} has another copy`);
   await ok('service rm db');
   await ok(`service create --name renamed --mode replicated-job --restart-condition none ${mount} cat /data/rows`);
   await ok('service rm renamed');
   await ok(`service create -d --name db --update-monitor 1s ${mount} sleep 1d`);
   expect(await rowsOn(home)).toBe('first\n');
   await eventually(async () => (await cli(`volume rm --node ${other.name} data`)).code).toBe(0);
-  await eventually(warnings).toBe('');
+  await eventually(() => warnings()).toBe('');
 });
 
 test('a host that boots without the folder does not make it anew, and files put back by hand are taken', async () => {
@@ -121,7 +121,7 @@ test('a host that boots without the folder does not make it anew, and files put 
   await home.losePower();
   renameSync(folder, aside);
   await home.start(['--boot-id', 'second']);
-  await eventually(warnings).toContain(`whose folder is missing on node ${home.name}`);
+  await eventually(() => warnings()).toContain(`whose folder is missing on node ${home.name}`);
   expect(await ok('volume ls')).toContain('(folder missing)');
   expect(existsSync(folder)).toBe(false);
   mkdirSync(folder);
@@ -143,23 +143,23 @@ test('a move to a node that lacks a bound folder fails, and stops nothing', asyn
 test('its owner starts it empty, is warned of two copies, and returns to the old one', async () => {
   await ok(`node update --availability pause ${home.name}`);
   await ok('service update -d --force db');
-  await eventually(warnings).toContain(`node update --availability active ${home.name}`);
+  await eventually(() => warnings()).toContain(`node update --availability active ${home.name}`);
   expect(await ok('task move --without-data db.1')).toContain(`on node ${other.name}, without its earlier files`);
   expect(await rowsOn(other)).toBe('');
   await write('second');
   await ok(`node update --availability active ${home.name}`);
-  await eventually(warnings).toContain(`tscluster task move --node ${home.name} db.1`);
+  await eventually(() => warnings()).toContain(`tscluster task move --node ${home.name} db.1`);
   await ok(`task move --node ${home.name} db.1`);
   expect(await rowsOn(home)).toBe('first\n');
-  await eventually(warnings).toContain(`node ${other.name} has another copy`);
+  await eventually(() => warnings()).toContain(`node ${other.name} has another copy`);
   await eventually(async () => (await cli(`volume rm --node ${other.name} data`)).code).toBe(0);
-  await eventually(warnings).toBe('');
+  await eventually(() => warnings()).toBe('');
 });
 
 test('removing its node names the data, and the command that ends the wait', async () => {
   await manager.ok(beQuick);
   await home.losePower();
-  await eventually(warnings).toContain('(it is down)');
+  await eventually(() => warnings()).toContain('(it is down)');
   await manager.ok(beCalm);
   const warned = await warnings(`node rm ${home.name}`);
   expect(warned).toContain(
@@ -181,7 +181,7 @@ test('a restored manager knows where the data of a service without tasks is', as
   await ok('leave --force');
   await manager.ok(['restore', '--advertise-addr', manager.address, file], token);
   await ok('service scale -d db=1');
-  await eventually(warnings).toContain(`db.1 is waiting for node ${other.name}, which has`);
+  await eventually(() => warnings()).toContain(`db.1 is waiting for node ${other.name}, which has`);
   await eventually(async () => (await cli(`node update --availability active ${other.name}`)).code).toBe(0);
   expect(await rowsOn(other)).toBe('third\n');
 });

@@ -124,7 +124,7 @@ test('a task that has to stop ends the export, and the client learns why', async
   await ok(`volume export data -o ${file}`);
   await expectRefusal(`volume import data -i ${file}`, 'not empty');
   await ok('service scale -d db=1');
-  await eventually(tasks).toHaveLength(1);
+  await eventually(() => tasks()).toHaveLength(1);
 });
 
 test('refusals leave no file and no volume', async () => {
