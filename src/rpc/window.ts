@@ -1,10 +1,8 @@
-/**
- * Widens HTTP/2's flow-control window. The default window holds one chunk of a stream, so each
- * chunk would cost a round trip.
- */
+/** How much a caller may send over HTTP/2, which grpc-js has no options for on a server. */
 import type { Http2Server } from 'node:http2';
 import type { Server } from '@grpc/grpc-js';
 import { wideWindowBytes } from '../lib/byte-stream.ts';
+import { noteUnusedBytes } from './free-buffers.ts';
 import { managerMethods } from './services.ts';
 
 /** A larger window would keep the pings of a slow link waiting behind the data. */
@@ -15,17 +13,25 @@ export const http2WindowBytes = 256 * 1024;
  */
 export const streamsWindowBytes = 2 * wideWindowBytes;
 
-/**
- * Widens the HTTP/2 windows of a server. grpc-js has an option for clients only, so this function
- * wraps a private method.
- */
-export function widenWindow(server: Server): void {
+/** Shows `adjust` each HTTP/2 server that grpc-js creates. This wraps a private method. */
+function onHttp2Server(server: Server, adjust: (http2: Http2Server) => void): void {
   const inner = server as unknown as { createHttp2Server(credentials: unknown): Http2Server };
   const create = inner.createHttp2Server;
   inner.createHttp2Server = (credentials) => {
     const http2 = create.call(server, credentials);
+    adjust(http2);
+    return http2;
+  };
+}
+
+/**
+ * Widens the flow-control windows of a server. The default window holds one chunk of a stream, so
+ * each chunk would cost a round trip.
+ */
+export function widenWindow(server: Server): void {
+  onHttp2Server(server, (http2) => {
     http2.updateSettings({ initialWindowSize: http2WindowBytes });
-    return http2.on('session', (session) => {
+    http2.on('session', (session) => {
       session.setLocalWindowSize(http2WindowBytes);
       session.once('stream', (_stream, headers) => {
         if (headers[':path'] !== managerMethods.stream.path || session.destroyed) return;
@@ -33,5 +39,22 @@ export function widenWindow(server: Server): void {
         session.setLocalWindowSize(streamsWindowBytes);
       });
     });
-  };
+  });
+}
+
+/**
+ * Resets each call that sends more than `bytesMax`. grpc-js refuses a message that is too long, but
+ * then reads on for as long as the caller sends.
+ */
+export function limitCalls(server: Server, bytesMax: number): void {
+  onHttp2Server(server, (http2) =>
+    http2.on('stream', (stream) => {
+      let receivedBytes = 0;
+      stream.on('data', ({ length }: Buffer) => {
+        noteUnusedBytes(length);
+        receivedBytes += length;
+        if (receivedBytes > bytesMax) stream.close();
+      });
+    }),
+  );
 }

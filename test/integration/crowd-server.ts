@@ -3,9 +3,12 @@
  * address, then its memory use on request.
  */
 import { realClock } from '../../src/lib/real.ts';
+import { tuneV8 } from '../../src/node/daemon/v8-flags.ts';
 import type { TlsIdentity } from '../../src/rpc/credentials.ts';
 import type { ManagerService } from '../../src/rpc/port.ts';
 import { RpcServer } from '../../src/rpc/server.ts';
+
+tuneV8();
 
 const service = {
   session: (stream, caller) =>

@@ -27,7 +27,8 @@ let port: number;
 const closing: (() => void)[] = [];
 
 beforeEach(async () => {
-  const execArgv = ['-C', 'source', '--import', 'tsx'];
+  // The limit of the young generation is the daemon's.
+  const execArgv = ['--max-semi-space-size=4', '-C', 'source', '--import', 'tsx'];
   manager = fork(fileURLToPath(new URL('crowd-server.ts', import.meta.url)), { execArgv });
   port = await ask<number>(identity('m1', 'manager'));
 });
