@@ -34,12 +34,11 @@ test("the workflow's parts together run all of test:ci, each file once", async (
   const parts = workflow.jobs.test.strategy.matrix.part;
   expect(readFileSync(installedPath('.ci/run'), 'utf8')).toContain(`parts=(${parts.join(' ')})`);
   const runs = parts.map((part) => selections[`ci-${part}`]);
-  const [whole, ...repeats] = selections['ci'];
+  const whole = selections['ci'];
   const files = await listFiles(whole.args, { TESTS_TIER: whole.tier });
   const projects = new Set(files.map((line) => line.replace(/^\[(.*)\].*/, '--project=$1')));
-  expect(runs.map(([first]) => first.tier)).toEqual(parts.map(() => whole.tier));
-  expect(runs.flatMap(([first]) => first.args).sort()).toEqual([...projects].sort());
-  expect(runs.flatMap((all) => all.slice(1))).toEqual(repeats);
+  expect(runs.map(({ tier }) => tier)).toEqual(parts.map(() => whole.tier));
+  expect(runs.flatMap(({ args }) => args).sort()).toEqual([...projects].sort());
 });
 
 test('npm test and test:ci together run every file of CI, each once', async () => {

@@ -28,7 +28,10 @@ test('doctor and the chat name the outage and its start before they offer to rem
   await scene.powerOff('a1');
   await scene.waitFor('a message', () => scene.messages.length > 0);
   const { since } = scene.view.get('node', 'a1').status;
-  expect(['node-down', 'volume-unavailable'].map((code) => scene.found(code).since)).toEqual([since, since]);
+  // The task that waits is created when the node is down, and cannot have waited before that.
+  const { createdAt } = [...scene.view.tasksOfService(scene.view.serviceByName('db').id)].at(-1).meta;
+  expect(createdAt - since).toBeLessThan(1_000);
+  expect(['node-down', 'volume-unavailable'].map((code) => scene.found(code).since)).toEqual([since, createdAt]);
   const order = /db\.1 is waiting for node a1.*start node a1.*--without-data.*node a1 is down.*node rm a1/s;
   let shown = '';
   const stdout = { isTTY: true, columns: 200, write: (part: string) => (shown += part) };

@@ -267,6 +267,15 @@ const rows: Readonly<Record<string, Row>> = {
     outside: "--build needs a builder on the user's machine: test/integration/own-images.test.ts runs it",
     remedy: (p) => p.set('b', { image: 'x' }),
   },
+  missingBuild: {
+    provoke(p) {
+      // These managers store no images. test/integration/own-images.test.ts pushes a real one.
+      p.shell.pushedImages.push({ digest: 'sha256:1', names: ['app/b:1'], neededBy: [] });
+      p.set('b', { image: 'app/b:2', build: '.' });
+    },
+    says: /only builds with other tags/,
+    remedy: (p, text) => p.set('b', { image: /write (\S+)/.exec(text)[1] }),
+  },
   openNetwork: {
     provoke: (p) => void (p.file.networks = { default: { internal: true } }),
     says: /exists without "internal"/,

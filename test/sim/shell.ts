@@ -21,6 +21,8 @@ export class Shell {
   readonly dir = mkdtempSync(join(tmpdir(), 'tsc-sim-'));
   /** Called whenever a command begins a pause, as between two looks of a wait. */
   onPause?: () => void;
+  /** What counts as pushed if the managers have no disk for images. */
+  readonly pushedImages = [];
   readonly #world: World;
   readonly #accessId: string | undefined;
 
@@ -64,8 +66,7 @@ export class Shell {
     const options = { env: { TSCLUSTER_HOST: `unix://${path}` }, cwd: this.dir, clock: this.#clock(waits), stdin };
     const connect = async (endpoint) => {
       const client = createClient(endpoint);
-      // Nobody has pushed an image to a manager that has no disk for images.
-      if (this.host.blobs === undefined) client.images.listKept = async () => [];
+      if (this.host.blobs === undefined) client.images.listKept = async () => this.pushedImages;
       return client;
     };
     void runCommand(words, { ...options, createClient: connect, ...more }).then((ended) => (result = ended));
