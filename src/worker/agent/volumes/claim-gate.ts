@@ -9,6 +9,7 @@ import { ClusterError } from '../../../lib/errors.ts';
 import { Signal } from '../../../lib/signal.ts';
 import type { AssignedTask } from '../../../model/messages/assignment.ts';
 import type { TaskClaim } from '../../../model/volumes/claim.ts';
+import { listKeptNames } from '../../../model/volumes/kept.ts';
 import { writesTo } from '../../../tasks/volumes/volumes.ts';
 import type { NodeVolumes } from '../../executor/port.ts';
 import { VolumeReports } from './reports.ts';
@@ -67,10 +68,10 @@ export class ClaimGate {
   ): Promise<void> {
     const { volumes, reports } = this.#options;
     const claims = () => this.#claims.get(taskId) ?? [];
-    if (claims().length === 0) return;
+    if (claims().length === 0 && this.#findHeir(taskId) === undefined) return;
     let shown = '';
     await this.#changed.until(() => {
-      const why = this.#findObstacle(claims(), step);
+      const why = this.#findObstacle(taskId, claims(), step);
       if ((why ?? '') !== shown) explain((shown = why ?? ''));
       return why === undefined;
     }, signal);
@@ -88,13 +89,25 @@ export class ClaimGate {
   }
 
   /** Says why the task may not take the step yet. Empty: the wait is too short to explain. */
-  #findObstacle(claims: readonly TaskClaim[], step: 'prepare' | 'start'): string | undefined {
+  #findObstacle(taskId: string, claims: readonly TaskClaim[], step: 'prepare' | 'start'): string | undefined {
     const doubted = claims.find(({ holds }) => holds === 'prepare');
     if (doubted !== undefined)
       return `waiting for the managers to confirm that volume "${doubted.volume}" is on this node`;
     if (step === 'prepare') return undefined;
     if (this.#isClosed || claims.some(({ holds }) => holds === 'start')) return '';
-    const writer = this.#options.departing().find((other) => claims.some(({ volume }) => writesTo(other, volume)));
+    const writer =
+      this.#options.departing().find((other) => claims.some(({ volume }) => writesTo(other, volume))) ??
+      this.#findHeir(taskId);
     return writer && `waiting for task ${writer.id}, which has its volume, to stop`;
+  }
+
+  /**
+   * Finds a departing task that has inherited one of this task's anonymous volumes. A restored
+   * cluster may run the first task again, from before that volume had a claim.
+   */
+  #findHeir(taskId: string): AssignedTask | undefined {
+    return this.#options
+      .departing()
+      .find(({ spec }) => listKeptNames(spec).some((name) => name.startsWith(`${taskId}-`)));
   }
 }
