@@ -143,13 +143,30 @@ function adviseOnSplit(context: MoveContext, consumer: VolumeConsumer, stray: Vo
     { from: stray, to: getCopy(view, home.node, stray.volume) },
     { from: home, to: getCopy(view, stray.node, home.volume) },
   ].filter(({ to }) => mayLiveOn(consumer, to.node));
-  const move = routes.map(({ to }) => offerVolumeMove(context, to.volume, to.node)).find(Boolean);
+  const open = routes.filter(({ to }) => !hasBlockedMove(view, to));
+  const move = open.map(({ to }) => offerVolumeMove(context, to.volume, to.node)).find(Boolean);
   if (move !== undefined) return advise('to unite them', move);
   return [
     ...routes.flatMap(({ to }) => adviseActivation(view, to.node)),
     ...routes.flatMap(({ from, to }) => adviseReunion(context, consumer, from, to)),
     ...routes.flatMap(({ to }) => adviseDeletion(view, to, `the earlier copy on node ${hostnameOf(to.node)}`)),
+    ...routes.flatMap(({ to }) =>
+      adviseLoss(
+        `if you are sure that you need none of the partial copy on node ${hostnameOf(to.node)}`,
+        hasBlockedMove(view, to) ? offerDeletion(view, to) : undefined,
+      ),
+    ),
   ];
+}
+
+/**
+ * Whether this is the partial copy of one move, and another move has failed to replace it. A node
+ * keeps such a copy if the volume has been restored since, because it may have later files.
+ */
+function hasBlockedMove(view: ClusterView, { volume, node, reported }: VolumeCopy): boolean {
+  const mark = reported?.mark;
+  const last = [...view.list('move')].findLast(({ to, volumes }) => to === node.id && volumes.includes(volume));
+  return mark?.state === 'partial' && last?.phase === 'failed' && last.id !== mark.moveId;
 }
 
 /** Says how slots that have parted from a volume's first copy get back to that copy. */
