@@ -3,6 +3,7 @@
  * Checkers are read-only and do not rely on the code under test.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import type { CommitEvent } from '../../src/manager/store/port.ts';
 import { type Node, type StoreObject, type Task, tableNames } from '../../src/model/objects.ts';
 import { isTerminal, TaskState } from '../../src/model/task-state.ts';
@@ -89,7 +90,9 @@ export class Checkers {
     }
     if (commit.version <= this.#newest) return;
     this.#newest = commit.version;
-    if (!commit.events.every(clearsAway)) this.#newestWork = commit.version;
+    const isReaping = commit.events.some(({ table, after }) => table === 'task' && after === undefined);
+    if (!commit.events.every((event) => (isReaping || event.table !== 'service') && clearsAway(event)))
+      this.#newestWork = commit.version;
     this.#addresses.committed(commit.events);
     this.#doubles.committed(commit.events);
     this.#releases.committed(commit.events, view);
@@ -254,12 +257,16 @@ export class Checkers {
   }
 }
 
+const omitEvidence = ({ meta: _, trial: __, workedVersion: ___, ...rest }) => rest;
+
 /** Ended tasks, replaced secrets and configs, and the addresses of removed services are kept for a minute. */
 function clearsAway(event: ChangeEvent): boolean {
   // The reaper marks the older tasks when it deletes one that has run.
   if (event.table === 'task')
     return event.after === undefined || event.after.isSuperseded !== event.before?.isSuperseded;
   // It also keeps what that task has shown about its release.
+  if (event.table === 'service' && event.before !== undefined && event.after !== undefined)
+    return isDeepStrictEqual(omitEvidence(event.before), omitEvidence(event.after));
   if (event.table === 'revision') return event.before !== undefined && event.after !== undefined;
   if (event.table === 'secret' || event.table === 'config')
     return event.after === undefined && event.before?.replacedAt !== undefined;

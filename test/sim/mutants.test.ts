@@ -416,3 +416,25 @@ test.each(mutants)('the checkers notice $name', async (mutant) => {
   await play(() => {});
   await expect(play(() => mutant.mutate())).rejects.toThrow(mutant.complaint);
 });
+
+test.each([
+  ['evidence beside a removed task', { workedVersion: 99 }, true, false],
+  ['evidence alone', { workedVersion: 99 }, false, true],
+  ['another change beside a removed task', { startVersion: 99 }, true, true],
+])('whether %s keeps the cluster from resting', async (_, change, removesTask, isWork) => {
+  const run = new Run(4);
+  await run.world.setUp();
+  for (const version of [1, 2]) await run.put(web(version), 12_000);
+  const { checkers } = run.world;
+  const { store } = run.world.leader().process;
+  const before = checkers.newestWork;
+  const written = store.transact((tx) => {
+    const service = tx.serviceByName('web');
+    tx.update('service', { ...service, ...change });
+    const ended = [...tx.tasksOfService(service.id)].find(({ desired }) => desired > TaskState.running);
+    if (removesTask) tx.remove('task', ended.id);
+  });
+  run.world.run(written);
+  await run.world.pass(500);
+  expect(checkers.newestWork > before).toBe(isWork);
+});
