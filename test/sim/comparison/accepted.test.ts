@@ -62,6 +62,30 @@ describe('a second rollback, which 0.8.0 ends on release 3 again', () => {
   });
 });
 
+describe('a rollback that leaves the worker at 0 replicas, where 0.8.0 keeps its later size', () => {
+  const idle = { serving: { worker: 'zero' } };
+  const scale = (tag: number) => [run('service scale shop_worker=2'), on(tag)];
+  const failed = (tag: number, more = {}) => [deploy(tag), on(tag, { code: 1, ...more })];
+  const afterScaling = [failed(2, idle), scale(2), failed(3, idle)];
+  const play = ({ before = afterScaling, now = idle, replicas = 0 }) => {
+    const last = [rollBack, on(2, { told: [] }), on(1, { told: returning, ...now })];
+    return judge([...before, last], { deploy: { replicas } });
+  };
+
+  test.each([
+    ['does so if the worker was idle in that deploy', {}, 'accepted'],
+    ['may not if its file has a replica', { replicas: 1 }, 'otherwise'],
+    ['may not if it has run in that deploy', { before: [scale(1), ...afterScaling] }, 'otherwise'],
+    ['may not if it was scaled after the last deploy', { before: [...afterScaling, scale(3)] }, 'otherwise'],
+    ['may not stop it', { now: { serving: { worker: 'stopped' } } }, 'otherwise'],
+    [
+      'may not leave it on a later release',
+      { now: { ...idle, images: { worker: 'worker:3' } } },
+      'otherwise,otherwise,mix',
+    ],
+  ])('%s', (_, change, found) => expect(play(change)).toBe(found));
+});
+
 describe('a rollback on the first deploy', () => {
   const refused = (more: object = {}) => on(1, { told: refusing, code: 1, ...more });
   const begun = [...deployed(2), returned(1)];

@@ -63,6 +63,26 @@ function isOnWholeDeploy({ at, kind, subject }: Difference, pair: Pair): boolean
 }
 
 /**
+ * Whether a service has returned to the right deploy with the 0 replicas of its file. It has never
+ * run that release, and nobody has scaled it since the last deploy.
+ */
+function isIdleAsInDeploy({ at, kind, subject }: Difference, pair: Pair): boolean {
+  const { list, candidate } = pair;
+  const step = findRollback(pair, at);
+  const image = step === undefined ? undefined : findRightTarget(list, candidate, step)?.[subject];
+  if (kind !== 'otherwise' || image === undefined || list.services[subject]?.deploy?.replicas !== 0) return false;
+  const lastSizing = list.steps
+    .slice(0, at + 1)
+    .flatMap(({ actions }) => actions)
+    .findLast(({ does, line }) => does === 'deploy' || line?.startsWith(`service scale shop_${subject}=`));
+  return (
+    candidate.outcomes[at].serving[subject] === 'zero' &&
+    lastSizing?.does === 'deploy' &&
+    !candidate.outcomes.slice(0, at).some((one) => listServing(one, subject).includes(image))
+  );
+}
+
+/**
  * Whether a service serves what it had before a failed deploy, like all others, because the rollback
  * has said that it cannot choose one deploy.
  */
@@ -207,6 +227,13 @@ export const acceptedKinds: readonly AcceptedKind[] = [
     reason: 'It is the last that has worked on the way to the present one. 0.8.0 left a mix, or changed nothing.',
     changelog: 'returns all services to the last deploy that has worked',
     covers: isOnWholeDeploy,
+  },
+  {
+    name: 'a rollback starts no service that was idle in its deploy',
+    reason:
+      'It had 0 replicas then, and in the last deploy. 0.8.0 returned it to a later release, and to its size there.',
+    changelog: 'returns all services to the last deploy that has worked',
+    covers: isIdleAsInDeploy,
   },
   {
     name: 'an automatic rollback that cannot choose a deploy undoes only its own',
