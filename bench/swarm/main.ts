@@ -39,8 +39,6 @@ function options(): Options {
     allowPositionals: true,
     options: {
       only: { type: 'string' },
-      // Scripts may still give it. The daemon is always the packaged one.
-      package: { type: 'boolean' },
       encrypted: { type: 'boolean', default: false },
       rounds: { type: 'string' },
       tests: { type: 'string' },
