@@ -341,6 +341,29 @@ describe('what runs is what was meant', () => {
     expect(await imageOf('typo_web')).toBe(built);
   });
 
+  test('no registry is asked for a tag that was never built, and its refusal stands alone', async () => {
+    const name = (image: string) => compose({ web: { ...web, image }, cache: { image: 'redis' } });
+    name('alone/app:c1');
+    await build('alone-trial', 'c1');
+    name('alone/app:c2');
+    const asked: string[] = [];
+    const offline = withClient(({ images }) => {
+      images.distribution = async (image) => {
+        asked.push(image);
+        throw new ClusterError('unavailable', 'no route');
+      };
+    });
+    expect(await cli('stack deploy alone', offline)).toMatchObject(
+      failure(/^Not building .*\nError: .*with other tags.*\n$/),
+    );
+    expect(asked).toEqual([]);
+    expect(await cli('stack diff alone', offline)).toMatchObject({
+      code: 1,
+      stderr: expect.not.stringContaining('c2'),
+    });
+    expect(asked).toEqual(['redis:latest']);
+  });
+
   test('a build under a tag of its own goes to production without a warning, until that tag moves', async () => {
     for (const tag of ['c1', 'c2']) {
       compose({ web: { ...web, image: `acme/app:${tag}` } });
