@@ -66,6 +66,7 @@ describe('a rollback that leaves the worker at 0 replicas, where 0.8.0 keeps its
   const idle = { serving: { worker: 'zero' } };
   const scale = (tag: number) => [run('service scale shop_worker=2'), on(tag)];
   const failed = (tag: number, more = {}) => [deploy(tag), on(tag, { code: 1, ...more })];
+  const scaleToZero = [run('service scale shop_worker=0'), on(1, idle)];
   const afterScaling = [failed(2, idle), scale(2), failed(3, idle)];
   const play = ({ before = afterScaling, now = idle, replicas = 0 }) => {
     const last = [rollBack, on(2, { told: [] }), on(1, { told: returning, ...now })];
@@ -74,6 +75,7 @@ describe('a rollback that leaves the worker at 0 replicas, where 0.8.0 keeps its
 
   test.each([
     ['does so if the worker was idle in that deploy', {}, 'accepted'],
+    ['does so if it was scaled to 0 there', { replicas: 1, before: [scaleToZero, failed(2), failed(3)] }, 'accepted'],
     ['may not if its file has a replica', { replicas: 1 }, 'otherwise'],
     ['may not if it has run in that deploy', { before: [scale(1), ...afterScaling] }, 'otherwise'],
     ['may not if it was scaled after the last deploy', { before: [...afterScaling, scale(3)] }, 'otherwise'],
@@ -84,6 +86,24 @@ describe('a rollback that leaves the worker at 0 replicas, where 0.8.0 keeps its
       'otherwise,otherwise,mix',
     ],
   ])('%s', (_, change, found) => expect(play(change)).toBe(found));
+});
+
+describe('a start after a rollback, at which 0.8.0 runs the migration of release 3 for the worker', () => {
+  const stopped = { serving: { web: 'stopped', worker: 'stopped' }, schema: 2 };
+  const mixed = { ...stopped, images: { worker: 'worker:3' } };
+  const play = ({ before = mixed, then = 2, schema = 2 }) => [
+    ...deployed(2),
+    [deploy(3), on(3, { ...stopped, schema: 2 })],
+    [rollBack, on(2, { told: [], ...before, schema: then }), on(2, { told: returning, ...stopped, schema: then })],
+    [run('stack start shop'), on(2, { ...before, schema: 3 }), on(2, { ...stopped, schema })],
+  ];
+
+  test.each([
+    ['runs none', {}, 'accepted'],
+    ['may not leave the schema behind its release', { then: 1, schema: 1 }, 'otherwise'],
+    ['may not run a later one', { schema: 4 }, 'otherwise'],
+    ['may not differ if 0.8.0 has the same release', { before: stopped }, 'otherwise'],
+  ])('%s', (_, change, found) => expect(judge(play(change))).toBe(found));
 });
 
 describe('a rollback on the first deploy', () => {
@@ -121,8 +141,9 @@ describe('a rollback after a rotation, which leaves the stopped web on a revoked
   const stopped = { serving: { web: 'stopped' } };
   const crashed = { faults: { worker: 'second' } };
   const lost = { serving: { web: 'down' }, faults: { web: 'first' } };
-  const play = ({ rotated = { ...stopped, ...crashed }, told = takenBack, last = lost, between = [] }) => [
-    [step({ does: 'write', password: 'second' }), on(1, rotated)],
+  const refusal = [{ does: 'refuse', part: 'second', keys: ['worker'] }];
+  const play = ({ rotated = { ...stopped, ...crashed }, told = takenBack, last = lost, between = [], faults = [] }) => [
+    [step(...faults, { does: 'write', password: 'second' }), on(1, rotated)],
     ...deployed(2),
     [rollBack, on(1, { told: returning, ...stopped }), on(1, { told, ...stopped })],
     ...between,
@@ -131,6 +152,8 @@ describe('a rollback after a rotation, which leaves the stopped web on a revoked
 
   test.each([
     ['does so if the new one has crashed the worker', {}, 'accepted'],
+    ['does so if the worker has returned from it', { faults: refusal, rotated: { ...stopped, code: 1 } }, 'accepted'],
+    ['may not if no task has tried it', { faults: refusal, rotated: stopped }, 'down'],
     ['may not if it has crashed nothing', { rotated: stopped }, 'down'],
     ['may not if web has served with it', { rotated: { ...crashed, serving: { web: 'web:1 second' } } }, 'down'],
     ['has to say so', { told: returning }, 'down'],
@@ -164,6 +187,24 @@ describe('an automatic rollback after a deploy that has served in part', () => {
     ['may not leave a task of it', failed(3, inPart, { serving: { worker: 'worker:4 first' } }), 'otherwise'],
     ['may not take a service down', failed(3, inPart, { serving: { worker: 'down' } }), 'down'],
   ])('%s', (_, now, found) => expect(judge(play(now))).toBe(found));
+});
+
+test.each([
+  ['has the release that the site has served', 'tick:2', 'accepted'],
+  ['may not go further back', 'tick:1', 'otherwise'],
+  ['may not keep the held one', 'tick:3', 'otherwise'],
+])('after an automatic rollback over a held release, the scheduled job %s', (_, image, verdict) => {
+  const services = { web: { image: 'web:1' }, worker: { image: 'worker:1' }, cron: { image: 'tick:1' } };
+  const steps = [deploy(2), deploy(3), deploy(4, '--rollback-on-failure')];
+  for (const [at, { actions }] of steps.entries()) actions[0].changes.cron = { image: `tick:${at + 2}` };
+  steps.push(step({ does: 'pass the night' }));
+  const held = on(2, { code: 1, images: { web: 'web:3', cron: 'tick:3' }, serving: { web: 'web:2 first' } });
+  const rollback = { from: held.images, told: ['Not undone: deploy 3 has served only in part'] };
+  const [base, candidate] = ['tick:4', image].map((cron) => {
+    const after = (more: object) => on(2, { images: { cron }, ...more });
+    return { outcomes: [on(2), held, after({ code: 1, rollback }), after({ serving: { cron: `${cron} first` } })] };
+  });
+  expect(judgePair({ list: { services, steps }, base, candidate }, acceptedKinds).verdict).toBe(verdict);
 });
 
 describe('a service that a deploy with a failed migration has added', () => {

@@ -62,23 +62,47 @@ function isOnWholeDeploy({ at, kind, subject }: Difference, pair: Pair): boolean
   return `${listServing(before, subject)}` !== image && servesImage(pair, at, subject, image);
 }
 
-/**
- * Whether a service has returned to the right deploy with the 0 replicas of its file. It has never
- * run that release, and nobody has scaled it since the last deploy.
- */
+/** Returns the replicas that the commands before the step `end` have asked for last. */
+function findAskedSize({ services, steps }: List, end: number, key: string): number {
+  const last = steps
+    .slice(0, end)
+    .flatMap(({ actions }) => actions)
+    .findLast(({ does, line }) => does === 'deploy' || line?.startsWith(`service scale shop_${key}=`));
+  return last?.does === 'run' ? Number(last.line.split('=')[1]) : (services[key]?.deploy?.replicas ?? 1);
+}
+
+/** Whether a service has returned to the right deploy with the 0 replicas that it had when it left that deploy. */
 function isIdleAsInDeploy({ at, kind, subject }: Difference, pair: Pair): boolean {
   const { list, candidate } = pair;
   const step = findRollback(pair, at);
   const image = step === undefined ? undefined : findRightTarget(list, candidate, step)?.[subject];
-  if (kind !== 'otherwise' || image === undefined || list.services[subject]?.deploy?.replicas !== 0) return false;
-  const lastSizing = list.steps
-    .slice(0, at + 1)
-    .flatMap(({ actions }) => actions)
-    .findLast(({ does, line }) => does === 'deploy' || line?.startsWith(`service scale shop_${subject}=`));
+  if (kind !== 'otherwise' || image === undefined) return false;
+  const { serving, images } = candidate.outcomes[at];
+  const left = candidate.outcomes.slice(0, step).findLastIndex((one) => one.images[subject] === image) + 1;
+  // A size that the user has set after the last deploy may stay.
+  const isAsDeployed = findAskedSize(list, at + 1, subject) === (list.services[subject]?.deploy?.replicas ?? 1);
   return (
-    candidate.outcomes[at].serving[subject] === 'zero' &&
-    lastSizing?.does === 'deploy' &&
-    !candidate.outcomes.slice(0, at).some((one) => listServing(one, subject).includes(image))
+    serving[subject] === 'zero' && images[subject] === image && findAskedSize(list, left, subject) === 0 && isAsDeployed
+  );
+}
+
+/**
+ * Whether the schema is as it was at a right rollback, and enough for its release. The base has run a
+ * later migration since, for a service that it had left on later code.
+ */
+function isSchemaOfDeploy({ at, kind, subject }: Difference, pair: Pair): boolean {
+  const { list, base, candidate } = pair;
+  const step = findRollback(pair, at);
+  const release = step === undefined ? undefined : findRightTarget(list, candidate, step);
+  if (kind !== 'otherwise' || subject !== 'schema' || release === undefined) return false;
+  const [before, now] = [base.outcomes[at], candidate.outcomes[at]];
+  const readNewest = (images: object): number =>
+    Math.max(...Object.entries(images).map(([key, image]) => (key === 'migrate' ? 0 : Number(image.split(':')[1]))));
+  return (
+    now.schema === candidate.outcomes[step].schema &&
+    now.schema >= readNewest(release) &&
+    before.schema > now.schema &&
+    before.schema === readNewest(before.images)
   );
 }
 
@@ -92,7 +116,12 @@ function isAsBeforeDeploy({ at, kind, subject }: Difference, pair: Pair): boolea
   const outcome = pair.candidate.outcomes[step];
   const { told, from: specs } = outcome.rollback;
   // A service whose earlier update had failed gets the code that it still served.
-  const served = (key: string) => listServing(pair.candidate.outcomes[step - 1] ?? outcome, key);
+  const listServed = (key: string) => listServing(pair.candidate.outcomes[step - 1] ?? outcome, key);
+  // Only a night shows the code of the scheduled job. It waits for the same migration as `web`.
+  const served = (key: string) =>
+    key === 'cron' && listServed('web').length === 1 && specs.cron === specs.web.replace('web', 'tick')
+      ? [listServed('web')[0].replace('web', 'tick')]
+      : listServed(key);
   const from = Object.fromEntries(
     Object.entries(specs).map(([key, image]) => [key, served(key).length === 1 ? served(key)[0] : image]),
   );
@@ -179,13 +208,17 @@ function isOnEarlierPassword({ at, kind, subject }: Difference, { list, candidat
     const actions = list.steps.slice(0, step + 1).flatMap((one) => one.actions);
     const later = actions.findLast(({ does }) => does === 'write')?.password;
     const before = outcomes.slice(0, step);
+    // A service may return from the password by itself within the step, which then fails.
+    const hasCrashedCode = ({ code, faults }: Outcome, earlier: number): boolean =>
+      Object.values(faults).includes(later) ||
+      (code === 1 && list.steps[earlier].actions.some(({ does, part }) => does === 'refuse' && part === later));
     return (
       old !== undefined &&
       step >= 0 &&
       outcomes[at].serving[key] === down &&
       old !== later &&
       !list.steps.slice(step + 1, at + 1).some((one) => one.actions.some(({ does }) => does === 'deploy')) &&
-      before.some(({ faults }) => Object.values(faults).includes(later)) &&
+      before.some(hasCrashedCode) &&
       !before.some((one) => readPassword(one, key) === later)
     );
   };
@@ -231,9 +264,15 @@ export const acceptedKinds: readonly AcceptedKind[] = [
   {
     name: 'a rollback starts no service that was idle in its deploy',
     reason:
-      'It had 0 replicas then, and in the last deploy. 0.8.0 returned it to a later release, and to its size there.',
+      'It had 0 replicas when the next deploy began. 0.8.0 returned it to a later release, and to its size there.',
     changelog: 'returns all services to the last deploy that has worked',
     covers: isIdleAsInDeploy,
+  },
+  {
+    name: 'a rollback of all services leaves their migration unneeded',
+    reason: 'No code of its release is left. 0.8.0 ran it for a service that it had not rolled back.',
+    changelog: 'returns all services to the last deploy that has worked',
+    covers: isSchemaOfDeploy,
   },
   {
     name: 'an automatic rollback that cannot choose a deploy undoes only its own',
