@@ -126,7 +126,7 @@ test.each([[[]], [['--tty']]])('a long line has one prefix, and the last words a
   const prefix = `${name}.1@n1    | `;
   const text = (await logs(name, '--no-task-ids')).replaceAll('\r', '').trimEnd();
   expect(text).toBe(`${prefix}${'x'.repeat(46_000)}\n${prefix}end`);
-  expect(existsSync(join(home(id), 'relay.sh'))).toBe(false);
+  expect(readdirSync(home(id)).filter((file) => file.startsWith('relay'))).toEqual([]);
 });
 
 test('the log of a service is complete after it was scaled down', async () => {

@@ -3,12 +3,13 @@
  * shell script that lives as long as the container, so it works while no daemon runs, and it never
  * waits for a reader: design/logs.md.
  */
-import { closeSync, existsSync, openSync } from 'node:fs';
+import { randomUUID } from 'node:crypto';
+import { closeSync, openSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Clock, sleep } from '../../lib/clock.ts';
 import type { LogLimits } from '../../model/values/log-options.ts';
 import { embed } from '../system/embedded.ts';
-import { removeTree, writeSmallFile } from '../system/files.ts';
+import { namesIn, removeTree, writeSmallFile } from '../system/files.ts';
 import { run } from '../system/run.ts';
 import type { StreamName } from './line.ts';
 
@@ -79,16 +80,29 @@ export async function relayBehindPipes(directory: string, limits: Limits): Promi
  * that it has started, and not for the relay of a terminal.
  */
 export async function relayEnded(directory: string, clock: Clock): Promise<void> {
-  for (let waitedMs = 0; waitedMs < endLimitMs && existsSync(scriptPath(directory)); waitedMs += endPollMs) {
+  for (let waitedMs = 0; waitedMs < endLimitMs; waitedMs += endPollMs) {
+    // On a failing disk, the caller still reads what it can.
+    const scripts = await listScripts(directory).catch(() => []);
+    if (scripts.length === 0) return;
     await sleep(clock, endPollMs);
   }
 }
 
+/**
+ * Writes the script for one attempt to create the container, in place of any earlier one. Its name
+ * is new, because the relay of a failed attempt may still end, and then removes its script. A shim
+ * that finds none starts the container all the same, whose first output then gets SIGPIPE.
+ */
 async function writeScript(directory: string): Promise<string> {
-  await writeSmallFile(scriptPath(directory), script.text, { mode: 0o600 });
-  return scriptPath(directory);
+  await Promise.all((await listScripts(directory)).map(removeTree));
+  const path = resolve(directory, `relay-${randomUUID()}.sh`);
+  await writeSmallFile(path, script.text, { mode: 0o600 });
+  return path;
 }
 
-function scriptPath(directory: string): string {
-  return resolve(directory, 'relay.sh');
+/** Lists the paths of the scripts whose relays have not ended. */
+async function listScripts(directory: string): Promise<readonly string[]> {
+  return (await namesIn(directory))
+    .filter((name) => /^relay.*\.sh$/.test(name))
+    .map((name) => resolve(directory, name));
 }
