@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { BackupSite } from './backup-site.ts';
-import { beCalm, formCluster, postponeBackups, running } from './cluster.ts';
-import { type Host, Hosts, until } from './hosts.ts';
+import { beCalm, containers, formCluster, postponeBackups, running } from './cluster.ts';
+import { type Host, Hosts, must, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 import { commitOf, connectPrevious, hasPreviousCommit, previousProgram } from './previous-version.ts';
 
@@ -24,6 +24,12 @@ ln sub/big hard; ln -s sub/big soft; truncate -s 5000000 holes; touch -t 2001020
 const listing = 'cd /d; stat -c "%N %a %u %g %h %s %Y" rows sub/big hard soft holes; md5sum rows sub/big holes';
 const describeFiles = () => asked.ok(['exec', 'db.1', 'sh', '-ec', listing]);
 
+/** Runs a script in the only container. On today's Node.js, the daemon of 0.2.0 answers no `exec`. */
+async function runInOld(script: string): Promise<string> {
+  const [pid] = (await containers(site.hosts, asked)).values();
+  return must('nsenter', [`--mount=/proc/${pid}/ns/mnt`, '/bin/sh', '-ec', `PATH=/bin; ${script}`]);
+}
+
 describe.skipIf(!hasPreviousCommit(commitOf['0.2.0']))('a cluster of 0.2.0', () => {
   beforeAll(async () => {
     const hosts = await Hosts.up({ prefix: 'tsru', network: '10.204.63', count: 4 });
@@ -42,12 +48,11 @@ describe.skipIf(!hasPreviousCommit(commitOf['0.2.0']))('a cluster of 0.2.0', () 
     for (const name of ['n2', 'n3']) await runOld(`node update --availability pause ${name}`);
     const mount = '--mount source=data,target=/d,volume-label=team=shop';
     await runOld(`service create --name db --stop-grace-period 0s --update-monitor 1s ${mount} busybox sleep 1d`);
-    await write('saved');
-    await asked.ok(['exec', 'db.1', 'sh', '-ec', variedFiles]);
-    savedFiles = await describeFiles();
+    await runInOld(`echo saved >/d/rows; ${variedFiles}`);
+    savedFiles = await runInOld(listing);
     await runOld('backups run');
     await old.ok(beCalm);
-    await write('later');
+    await runInOld('echo later >>/d/rows');
   });
   afterAll(() => site?.down());
 
