@@ -72,8 +72,6 @@ async function obey(order: PeerOrder): Promise<void> {
   }
 }
 
-// Daemons have no source maps. tsx would parse them for 100 ms when a call to the lost leader fails.
-process.setSourceMapsEnabled(false);
 process.on('disconnect', () => {
   const closed = opened?.member.close() ?? Promise.resolve();
   void closed.finally(() => process.exit());

@@ -30,11 +30,11 @@ async function runNode(args: readonly string[]): Promise<void> {
 }
 
 async function buildClient(epochS: number, folder: string): Promise<void> {
-  await runNode(['-C', 'source', '--import', 'tsx', 'scripts/package/npm.ts']);
+  await runNode(['-C', 'source', 'scripts/package/npm.ts']);
   await writeNpmPackage(epochS, folder);
   // `bin/tscluster` prefers an earlier build to `dist/npm`, and must not run the code of that time.
   if (existsSync(installedPath('dist/cli/main.js')))
-    await runNode(['node_modules/typescript-7/bin/tsc', '-b', '--noCheck', 'packages/raft-ts', 'src']);
+    await runNode(['node_modules/typescript/bin/tsc', '-b', '--noCheck', 'packages/raft-ts', 'src']);
 }
 
 async function main(): Promise<void> {

@@ -26,7 +26,7 @@ const guestPaths = [
 const setUp = 'bash scripts/setup peer apps';
 
 function selectTests(name: string): Part {
-  return { name, command: `${setUp} && node -C source --import tsx scripts/test.ts ${name}` };
+  return { name, command: `${setUp} && node -C source scripts/test.ts ${name}` };
 }
 
 export const parts: readonly Part[] = [

@@ -7,7 +7,7 @@ test.each([
 ])('a line is read without waiting for the end of the input (%#)', async (input, result) => {
   const code = `const { realWorld } = await import(${JSON.stringify(new URL('./world.ts', import.meta.url).href)});
     process.stdout.write(await realWorld().readLine('Key: ').catch(String));`;
-  const flags = ['-C', 'source', '--import', 'tsx', '--input-type=module', '-e', code];
+  const flags = ['-C', 'source', '--input-type=module', '-e', code];
   const child = spawn(process.execPath, flags, { stdio: ['pipe', 'pipe', 'inherit'] });
   let text = '';
   child.stdout.on('data', (chunk: Buffer) => (text += chunk.toString()));

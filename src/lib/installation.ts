@@ -32,5 +32,5 @@ export const versionNumber = version.replace(/\+.*/, '');
 
 /** The arguments with which Node.js runs `tscluster`, in the directory `installedPath('')`. */
 export const mainArgs: readonly string[] = import.meta.url.endsWith('.ts')
-  ? ['-C', 'source', '--import', 'tsx', installedPath('src/cli/main.ts')]
+  ? ['-C', 'source', installedPath('src/cli/main.ts')]
   : [installedPath('dist/cli/main.js')];

@@ -15,7 +15,7 @@ for (let chunk = 0; chunk < 3200; chunk++) {
 process.stdout.write(String(peak));`;
 
 async function peakBytes(...flags: string[]): Promise<number> {
-  const args = [...flags, '--single-threaded-gc', '--import', 'tsx', '--input-type=module', '-e', relay];
+  const args = [...flags, '--single-threaded-gc', '--input-type=module', '-e', relay];
   return Number((await promisify(execFile)(process.execPath, args)).stdout);
 }
 

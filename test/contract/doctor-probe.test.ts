@@ -18,7 +18,7 @@ const removeHosts = () =>
   execute('ip', ['-force', '-batch', '-'], { input: `netns delete ${prefix}1\nnetns delete ${prefix}2\n` });
 
 function startHost(at: number) {
-  const command = inside(at, process.execPath, '-C', 'source', '--import', 'tsx', program, network, `${at}`);
+  const command = inside(at, process.execPath, '-C', 'source', program, network, `${at}`);
   const child = spawn('nsenter', command, { stdio: ['pipe', 'pipe', 'inherit'] });
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   const ask = async (line: string) => {

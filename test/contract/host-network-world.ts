@@ -90,7 +90,7 @@ export class World {
   }
 
   async startDaemon(host: number): Promise<void> {
-    const process_ = this.#start(`h${host}`, [process.execPath, '-C', 'source', '--import', 'tsx', child], 'pipe');
+    const process_ = this.#start(`h${host}`, [process.execPath, '-C', 'source', child], 'pipe');
     if (process_.stdout === null) throw new Error('no output');
     const lines = createInterface({ input: process_.stdout });
     this.#hosts.set(host, { process: process_, lines, answers: lines[Symbol.asyncIterator]() });

@@ -84,7 +84,7 @@ export class LabNode {
   }
 
   async open(): Promise<void> {
-    const args = [`--net=/run/netns/${this.netns}`, process.execPath, '-C', 'source', '--import', 'tsx', script];
+    const args = [`--net=/run/netns/${this.netns}`, process.execPath, '-C', 'source', script];
     const child = spawn('nsenter', [...args, this.stateDir, this.prefix], {
       stdio: ['pipe', 'pipe', 'inherit'],
       env: { ...process.env, ...this.env },

@@ -13,11 +13,9 @@ import { expect, test } from 'vitest';
 async function inNamespace(script: string, ...more: readonly string[]): Promise<unknown> {
   const stateDir = mkdtempSync(join(tmpdir(), 'tsc-net-'));
   const path = fileURLToPath(new URL(script, import.meta.url));
-  const child = spawn(
-    'unshare',
-    ['--net', ...more, process.execPath, '-C', 'source', '--import', 'tsx', path, stateDir],
-    { stdio: ['ignore', 'pipe', 'pipe'] },
-  );
+  const child = spawn('unshare', ['--net', ...more, process.execPath, '-C', 'source', path, stateDir], {
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
   let stdout = '';
   let stderr = '';
   child.stdout.on('data', (chunk) => (stdout += chunk));

@@ -22,7 +22,7 @@ const processesIn = (namespace: string) =>
   readdirSync('/proc').filter((name) => /^\d+$/.test(name) && namespaceOf(name) === namespace);
 
 test('they take batches of any size, notice what others change, and leave nothing behind when the daemon is killed', async () => {
-  const args = ['--net', process.execPath, '-C', 'source', '--import', 'tsx', host];
+  const args = ['--net', process.execPath, '-C', 'source', host];
   const daemon = spawn('unshare', args, { stdio: ['pipe', 'pipe', 'inherit'] });
   const [line] = (await once(daemon.stdout, 'data')) as [Buffer];
   expect(JSON.parse(line.toString())).toEqual({

@@ -10,7 +10,7 @@ import { execute, projectDir } from './hosts.ts';
 
 test('the demo does the main job and leaves nothing behind', async () => {
   const script = join(projectDir, 'scripts/demo/main.ts');
-  const result = await execute(process.execPath, ['-C', 'source', '--import', 'tsx', script], {
+  const result = await execute(process.execPath, ['-C', 'source', script], {
     env: { ...process.env, OFFLINE: '1' },
     timeoutMs: 170_000,
   });

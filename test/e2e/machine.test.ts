@@ -10,7 +10,7 @@ test.skipIf(!hasPreviousCommit(commitOf['0.5.0']))(
   'routes, rules, firewall and sysctls outlast full syncs during the creation of containers, also by 0.5.0',
   async () => {
     const child = [join(import.meta.dirname, 'machine-child.ts'), await previousProgram(commitOf['0.5.0'])];
-    const node = [process.execPath, '-C', 'source', '--import', 'tsx'];
+    const node = [process.execPath, '-C', 'source'];
     const seen = JSON.parse(await must('unshare', ['--net', ...node, ...child, isAll ? '56' : '32']));
     expect(seen.before).toContainEqual(expect.stringMatching(/^default via 192\.0\.2\.1 /));
     expect(seen.before).toContainEqual(expect.stringMatching(/^net\.ipv4\.tcp_keepalive_time /));

@@ -1,7 +1,7 @@
 /**
  * Answers questions from inside the network namespace that this process is in, until standard input
  * ends. A line there is `{ limitMs, questions }`, a line of standard output the list of answers.
- * Plain JavaScript without a loader, since one starts for every container.
+ * Plain JavaScript, since one starts for every container, and stripping types would slow each start.
  */
 import { createInterface } from 'node:readline';
 import { askDns, askHttp, askUdp } from './ask.mjs';

@@ -31,7 +31,7 @@ async function packageRelease(commit: string, deb: string): Promise<void> {
   for (const path of ['.cache', ...modules.map((name) => `node_modules/${name}`)])
     symlinkSync(join(projectDir, path), join(checkout, path));
   for (const script of [['scripts/page.ts'], ['scripts/package/main.ts', '--arch', 'amd64', '--fast']])
-    run(process.execPath, ['-C', 'source', '--import', 'tsx', ...script], checkout);
+    run(process.execPath, ['-C', 'source', ...script], checkout);
   const release = join(checkout, 'release');
   renameSync(join(release, readdirSync(release).find((name) => name.endsWith('.deb')) ?? ''), deb);
   rmSync(work, { recursive: true });

@@ -31,7 +31,7 @@ afterAll(async () => {
 /** Runs `tscluster LINE | READER`. The command starts only when the reader has closed the pipe. */
 async function runPiped(line: string) {
   const script = `{ read go; "$@" ${line}; echo $? >&3; } | { exec <&-; echo closed; }`;
-  const client = [process.execPath, '-C', 'source', '--import', 'tsx', main, '-H', `unix://${folder}/api.sock`];
+  const client = [process.execPath, '-C', 'source', main, '-H', `unix://${folder}/api.sock`];
   const shell = spawn('sh', ['-c', script, 'sh', ...client], { stdio: ['pipe', 'pipe', 'pipe', 'pipe'] });
   await once(shell.stdout, 'data');
   shell.stdin.end('\n');

@@ -28,7 +28,7 @@ const closing: (() => void)[] = [];
 
 beforeEach(async () => {
   // The limit of the young generation is the daemon's.
-  const execArgv = ['--max-semi-space-size=4', '-C', 'source', '--import', 'tsx'];
+  const execArgv = ['--max-semi-space-size=4', '-C', 'source'];
   manager = fork(fileURLToPath(new URL('crowd-server.ts', import.meta.url)), { execArgv });
   port = await ask<number>(identity('m1', 'manager'));
 });

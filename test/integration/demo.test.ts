@@ -17,7 +17,7 @@ async function occupy(port: number): Promise<void> {
 
 test('without containers and its usual ports, the demo tells its story, and ends with what it left out', async () => {
   await Promise.all([8080, 8081, 8088].map(occupy));
-  const args = ['-C', 'source', '--import', 'tsx', join(projectDir, 'scripts/demo/main.ts')];
+  const args = ['-C', 'source', join(projectDir, 'scripts/demo/main.ts')];
   const env = { ...process.env, PATH: '' };
   const { code, stdout, stderr } = await execute(process.execPath, args, { env, timeoutMs: 280_000 });
   expect(code, stderr).toBe(0);

@@ -79,7 +79,7 @@ async function expectAsPacked(file: string): Promise<void> {
 
 test('that of a release has the same files, working links, and no scripts', async () => {
   const write = `import('./scripts/package/formats.ts').then(({ writeNpmPackage }) => writeNpmPackage(0, 'dist'))`;
-  await ok(clone, `node -C source --import tsx -e "${write}"`);
+  await ok(clone, `node -C source -e "${write}"`);
   await expectAsPacked(join(clone, `dist/tscluster-${versionNumber}.tgz`));
   await ok(dir, `tar -xzf clone/dist/tscluster-${versionNumber}.tgz`);
   expect(findDeadLinksBelow(join(dir, 'package'))).toEqual([]);

@@ -96,7 +96,7 @@ const grownBytes = realHeap.measureBytes() - atRest;
 process.stdout.write(JSON.stringify({ freedBytes: before - atRest, grownBytes, share: takenMs / predictedMs }));`;
 
 test("with the daemon's flags, a collection gives old garbage back, and the probe predicts its work", async () => {
-  const args = ['--import', 'tsx', '--input-type=module', '-e', program];
+  const args = ['--input-type=module', '-e', program];
   const { freedBytes, grownBytes, share } = JSON.parse((await promisify(execFile)(process.execPath, args)).stdout);
   expect(freedBytes).toBeGreaterThan(15e6);
   // Short-lived garbage, such as lines of logs, would otherwise cause a collection at every look.

@@ -7,7 +7,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import ts from 'typescript';
+import ts from 'typescript-6';
 import type { Child, Sandbox } from './processes.ts';
 import { poll } from './processes.ts';
 import { statusPath } from './protocol.ts';
@@ -114,7 +114,7 @@ function install(folder: string, packageFolder: string): string {
 }
 
 function compile(packageFolder: string, outDir: string): void {
-  const compiler = createRequire(import.meta.url).resolve('typescript/bin/tsc');
+  const compiler = fileURLToPath(new URL('bin/tsc', import.meta.resolve('typescript/package.json')));
   const args = ['-p', packageFolder, '--outDir', outDir, '--composite', 'false', '--incremental', 'false'];
   try {
     execFileSync(process.execPath, [compiler, ...args, '--declaration', 'false', '--sourceMap', 'false'], {

@@ -118,7 +118,7 @@ function transcripts(
   const main = fileURLToPath(new URL('../../tools/transcripts/main.ts', import.meta.url));
   const cwd = fileURLToPath(new URL('../..', import.meta.url));
   const options = { cwd, env: { ...process.env, INIT_CWD: root }, encoding: 'utf8' } as const;
-  const { stdout, status } = spawnSync(process.execPath, ['-C', 'source', '--import', 'tsx', main, ...args], options);
+  const { stdout, status } = spawnSync(process.execPath, ['-C', 'source', main, ...args], options);
   return { lines: stdout.trimEnd().split('\n'), status };
 }
 

@@ -1,6 +1,6 @@
 /** Whatever can be imported says what it is. */
 import { join, relative } from 'node:path';
-import ts from 'typescript';
+import ts from 'typescript-6';
 import { expect, test } from 'vitest';
 import { packageFolder } from './installed.ts';
 

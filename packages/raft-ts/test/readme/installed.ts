@@ -1,15 +1,13 @@
 /** The package as npm would deliver it, unpacked into the node_modules of an empty project. */
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-const require = createRequire(import.meta.url);
 export const packageFolder = fileURLToPath(new URL('../..', import.meta.url));
 export const repository = fileURLToPath(new URL('../../../..', import.meta.url));
-const compiler = require.resolve('typescript/bin/tsc');
+const compiler = join(repository, 'node_modules/typescript/bin/tsc');
 
 export interface Project {
   readonly folder: string;

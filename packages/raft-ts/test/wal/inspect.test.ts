@@ -178,7 +178,7 @@ test('the command takes paths from where the user stands and says what it cannot
     const main = join(import.meta.dirname, '../../tools/wal/main.ts');
     const env = { ...process.env, INIT_CWD: directory };
     try {
-      const { stdout } = await promisify(execFile)('node', ['-C', 'source', '--import', 'tsx', main, ...args], { env });
+      const { stdout } = await promisify(execFile)('node', ['-C', 'source', main, ...args], { env });
       return { code: 0, output: stdout };
     } catch (error) {
       const { code, stdout, stderr } = error as { code: number; stdout: string; stderr: string };

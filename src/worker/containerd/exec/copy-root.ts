@@ -35,7 +35,7 @@ export function copyCommand(namespace: string, job: CopyJob): readonly Word[] | 
   const numbers = systemCalls[process.arch];
   if (numbers === undefined) return undefined;
   // Caches of compiled code are written late, and would go into the container.
-  const variables = [`PATH=${process.env['PATH'] ?? ''}`, 'NODE_DISABLE_COMPILE_CACHE=1', 'TSX_DISABLE_CACHE=1'];
+  const variables = [`PATH=${process.env['PATH'] ?? ''}`, 'NODE_DISABLE_COMPILE_CACHE=1'];
   const perl = ['perl', '-e', program, numbers, namespace, installedPath('')];
   return ['-i', ...variables, ...perl, process.execPath, ...mainArgs, '__copy', JSON.stringify(job)];
 }

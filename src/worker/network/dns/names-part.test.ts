@@ -145,7 +145,7 @@ test('the process outlives the death of the one that started it', async () => {
        networks: [network('net', [])], services: [service('web', { net: ['10.0.1.9/24'] })] })).then((problems) => console.log(problems.length));
      setInterval(() => {}, 1000);`,
   );
-  const child = spawn(process.execPath, ['-C', 'source', '--import', 'tsx', daemon], {
+  const child = spawn(process.execPath, ['-C', 'source', daemon], {
     detached: true,
     stdio: ['ignore', 'pipe', 'inherit'],
   });
