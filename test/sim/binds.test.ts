@@ -208,21 +208,14 @@ test('its volume does not move to a node that lacks the files of its bind', asyn
   expect([run.hosts, JSON.stringify(run.moves)]).toEqual([['a1'], expect.stringContaining('has no files')]);
 });
 
-test('a task that runs is adopted without a restart, and goes to no node that cannot check', async () => {
+test('a task that runs is adopted without a restart, and its successor waits for its files', async () => {
   const run = await BindRun.make([bind('/srv/web')], { Labels: { 'tscluster.sticky': 'false' } });
   run.setFiles('a1', true, '/srv/web');
   const ids = run.tasks.map(({ id }) => id);
   await run.shell.ok('service update --label-rm tscluster.sticky web');
   await run.world.pass(2_000);
   expect(run.tasks.map(({ id }) => id)).toEqual(ids);
-  const { store } = run.world.leader().process;
-  const forget = store.transact((tx) => {
-    for (const { description, ...node } of [...tx.list('node')].filter((one) => one.description))
-      tx.update('node', { ...node, description: { ...description, checksBinds: undefined } });
-  });
-  run.world.run(forget.then(() => {}));
   run.host('a1').powerOff();
   await run.expectOn([], 15_000);
-  expect(run.tasks.filter(({ nodeId }) => !['', 'a1'].includes(nodeId))).toEqual([]);
-  expect(await run.readProblems()).toContain('nodes of an earlier release cannot check');
+  expect(await run.readProblems()).toContain('waiting for its files in /srv/web');
 });

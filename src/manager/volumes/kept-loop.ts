@@ -1,13 +1,12 @@
 /**
  * Creates the loop that keeps volumes whose writes were reported earlier. A report usually decides
- * at once, but a service can also come to keep them later: it is scaled down or loses a setting, or
- * the last manager is upgraded.
+ * at once, but a service can also come to keep them later: it is scaled down or loses a setting.
  */
 
 import type { Task } from '../../model/objects.ts';
 import type { ChangeEvent } from '../../model/view.ts';
 import { isLive } from '../../tasks/task.ts';
-import { listWrittenVolumes, mayKeepVolumes } from '../../volumes/kept.ts';
+import { listWrittenVolumes } from '../../volumes/kept.ts';
 import { CommitLoop, type CommitLoopOptions, type Step } from '../store/commit-loop.ts';
 import type { LeaderLoop, Transaction } from '../store/port.ts';
 import { keepVolumes } from '../writes/kept-volumes.ts';
@@ -15,19 +14,14 @@ import { keepVolumes } from '../writes/kept-volumes.ts';
 export function createKeptLoop(options: Pick<CommitLoopOptions, 'store' | 'clock' | 'log'>): LeaderLoop {
   const { view } = options.store;
   const serviceIds = new Set<string>();
-  let isOpen = false;
   const markServices = () => {
-    isOpen = mayKeepVolumes(view);
-    if (isOpen) for (const { id } of view.list('service')) serviceIds.add(id);
+    for (const { id } of view.list('service')) serviceIds.add(id);
     return [];
   };
   const mark = ({ table, before, after }: ChangeEvent) => {
     if (table === 'service' && before && after && before.spec !== after.spec) serviceIds.add(after.id);
     if (table === 'task' && before && before.desired !== after?.desired && before.status.container?.anonymousVolumes)
       serviceIds.add(before.serviceId);
-    const isOtherManager =
-      table === 'node' && (before?.description !== after?.description || before?.role !== after?.role);
-    if (isOtherManager && !(isOpen && mayKeepVolumes(view))) markServices();
   };
   function* steps(): Generator<Step<string>> {
     for (const id of [...serviceIds]) {

@@ -79,8 +79,6 @@ function findRemovedWriter(view: ClusterView, { serviceId, serviceName }: Task, 
  * per period, so that a large cluster does not fill the task's history.
  */
 function computeNextTry({ rejections = [], nodeId }: BindHome, node: Node, isHome: boolean): number {
-  // A node of 0.8.0 would start the task on an empty folder.
-  if (!isHome && node.description?.checksBinds !== true) return forever;
   const last = rejections.find((one) => one.nodeId === node.id);
   // A node that has been away may have mounted the files since.
   if (last === undefined || node.status.since > last.at) return 0;
@@ -105,9 +103,7 @@ function waitForFiles(
   const isRejected = home.rejections?.some(({ nodeId }) => nodeId === home.nodeId) === true;
   const ofFitting = isRejected ? 'but they are missing there now' : 'but its volume is on another node';
   const why = info === undefined ? 'it was removed' : refusal ? describeRefusal(task, info.node, refusal) : ofFitting;
-  const hasOldNode = index.infos().some(({ node }) => node.status.state === 'ready' && !node.description?.checksBinds);
-  const old = hasOldNode ? '; nodes of an earlier release cannot check for them, so upgrade those' : '';
-  const err = `waiting for its files in ${showPaths(task, needed, info?.node)}, which were on node ${home.hostname} (${why})${old}`;
+  const err = `waiting for its files in ${showPaths(task, needed, info?.node)}, which were on node ${home.hostname} (${why})`;
   return { err, until, waitsFor: { code: 'node', nodeId: home.nodeId, isForBinds: true } };
 }
 
