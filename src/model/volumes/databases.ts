@@ -24,8 +24,11 @@ export interface Database {
   readonly port?: number;
   /** Its images run init scripts and set passwords only if the data folder is empty. */
   readonly initializesOnce?: true;
-  /** Matches the command line of the server that its official image starts for those scripts. */
-  readonly temporaryServer?: RegExp;
+  /**
+   * The options of the server that its official image starts for those scripts. Each matches one
+   * whole option with its value. The image's next version may add others, or change their order.
+   */
+  readonly temporaryOptions?: readonly RegExp[];
   /** The variables that set its passwords. Each also has a form with `_FILE`. */
   readonly passwordVariables?: readonly string[];
 }
@@ -41,7 +44,7 @@ const rows = {
     folderVariable: 'PGDATA',
     port: 5432,
     initializesOnce: true,
-    temporaryServer: / -D .* -c listen_addresses= -p \d+$/,
+    temporaryOptions: [/-D \S+/, /-c listen_addresses=/, /-p \d+/],
     passwordVariables: ['POSTGRES_PASSWORD', 'POSTGRESQL_PASSWORD', 'POSTGRESQL_POSTGRES_PASSWORD'],
   },
   mysql: {
@@ -52,7 +55,7 @@ const rows = {
     folderOption: /--datadir[= ]/,
     port: 3306,
     initializesOnce: true,
-    temporaryServer: / --skip-networking --default-time-zone=SYSTEM /,
+    temporaryOptions: [/--skip-networking/, /--default-time-zone=SYSTEM/],
     passwordVariables: ['MYSQL_ROOT_PASSWORD', 'MYSQL_PASSWORD', 'MARIADB_ROOT_PASSWORD', 'MARIADB_PASSWORD'],
   },
   mongo: {
@@ -63,7 +66,7 @@ const rows = {
     folderOption: /--dbpath[= ]/,
     port: 27_017,
     initializesOnce: true,
-    temporaryServer: /\/docker-entrypoint-temp-mongod\.pid/,
+    temporaryOptions: [/--pidfilepath[= ]\S*\/docker-entrypoint-temp-mongod\.pid/],
     passwordVariables: ['MONGO_INITDB_ROOT_PASSWORD', 'MONGODB_ROOT_PASSWORD', 'MONGODB_PASSWORD'],
   },
   redis: {
