@@ -92,6 +92,7 @@ export class AgentHost {
         this.programs.started(task);
         world.files.started(task, this, ended);
         world.folders.started(task, this, ended);
+        world.tokens.started(task, this, ended);
       },
     });
     this.programs = new Programs(clock, this.executor);

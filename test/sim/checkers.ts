@@ -99,6 +99,7 @@ export class Checkers {
     checkLastServer(this.#world, commit.events, view);
     this.#oneWriter.committed(commit.events);
     this.#world.files.committed(commit.events);
+    this.#world.tokens.committed(commit.events);
     this.failovers.committed(commit.events);
     this.#world.stops.committed(commit.events);
     this.#world.dataPaths.committed(commit.events);
@@ -113,6 +114,7 @@ export class Checkers {
     this.#world.restores.step();
     this.#world.files.step();
     this.#world.folders.step();
+    this.#world.tokens.step();
     this.#world.operator?.step();
     this.#world.dataPaths.step();
     this.failovers.step();

@@ -18,6 +18,7 @@ import type { ChangeEvent } from '../../src/model/view.ts';
 import { mountKeptVolumes } from '../../src/model/volumes/kept.ts';
 import { isWanted } from '../../src/tasks/task.ts';
 import type { AgentHost } from './agent-host.ts';
+import { writesTokens } from './operator/data/applications.ts';
 import type { World } from './world.ts';
 
 const never = Number.POSITIVE_INFINITY;
@@ -92,7 +93,7 @@ interface Use {
  * such as a kept one, reaches its node with an empty list of options.
  */
 export function mountsOf({ spec, slot, serviceLabels }: Pick<AssignedTask, 'spec' | 'slot' | 'serviceLabels'>) {
-  if ('tscluster.failover-delay' in serviceLabels) return [];
+  if ('tscluster.failover-delay' in serviceLabels || writesTokens(serviceLabels)) return [];
   return (spec.ContainerSpec.Mounts ?? [])
     .filter(
       ({ Type, Source, VolumeOptions }) =>

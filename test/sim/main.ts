@@ -19,6 +19,7 @@ const usage = `Usage: npm run sim -- [OPTIONS]
   --seeds A..B  play a range (default 1..100)
   --new         play the 1,000 new seeds of the version in package.json
   --operator    play only the seeds that have an operator
+  --data        let only the operator who changes mounts act, on a small cluster without faults
   --jobs N      use this many processes (default one for each core)
   --trace       print what happens
   --strict      fail on poor advice after a recovery, as CI does, instead of counting it
@@ -34,11 +35,12 @@ const { values } = parseArgs({
     trace: { type: 'boolean', default: false },
     strict: { type: 'boolean', default: false },
     overlaps: { type: 'boolean', default: false },
+    data: { type: 'boolean', default: false },
     operator: { type: 'boolean', default: false },
   },
 });
 const print = (line: string) => void process.stdout.write(`${line}\n`);
-const options = { isStrict: values.strict, ...(values.trace && { onTrace: print }) };
+const options = { isStrict: values.strict, isDataOnly: values.data, ...(values.trace && { onTrace: print }) };
 
 if (values.help) print(usage);
 else if (process.send === undefined) await playAll();

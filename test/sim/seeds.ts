@@ -1,4 +1,5 @@
 /** What a seed stands for, and how it is played. */
+import { makeSmallWorld, playAlone } from './operator/data/alone.ts';
 import { type PoorAdvice, SimulationFailure } from './violations.ts';
 import { World, type WorldOptions } from './world.ts';
 
@@ -33,12 +34,15 @@ interface PlayOptions extends WorldOptions {
   readonly isStrict?: boolean;
 }
 
-export async function play(seed: number, { isStrict = true, ...options }: PlayOptions = {}): Promise<Result> {
+export async function play(seed: number, given: PlayOptions = {}): Promise<Result> {
+  const { isStrict = true, isDataOnly = false, ...options } = given;
   const poorAdvice: PoorAdvice[] = [];
   const onPoorAdvice = (advice: PoorAdvice) => void poorAdvice.push(advice);
-  const world = new World(seed, { ...optionsOf(seed), ...options, ...(!isStrict && { onPoorAdvice }) });
-  const error = await world.simulate().then(() => undefined, toFailure);
-  const replay = `npm run sim -- --seed ${seed}${isStrict ? ' --strict' : ''} --trace`;
+  const world = isDataOnly
+    ? makeSmallWorld(seed, options)
+    : new World(seed, { ...optionsOf(seed), ...options, ...(!isStrict && { onPoorAdvice }) });
+  const error = await (isDataOnly ? playAlone(world, seed) : world.simulate()).then(() => undefined, toFailure);
+  const replay = `npm run sim -- --seed ${seed}${isDataOnly ? ' --data' : isStrict ? ' --strict' : ''} --trace`;
   const failure = error && `seed ${seed} failed [${error.kind}] ${error.message}\n  replay: ${replay}`;
   const overlaps = [...(world.operator?.overlaps.seen ?? [])].map((pair) => pair.join(' and '));
   return { failure, kind: error?.kind, poorAdvice, overlaps };

@@ -36,6 +36,8 @@ import { Folders } from './folders.ts';
 import { ManagerAgent } from './manager-agent.ts';
 import { ManagerHost } from './manager-host.ts';
 import { SimNetwork } from './network.ts';
+import { CommandLine } from './operator/command-line.ts';
+import { Tokens } from './operator/data/tokens.ts';
 import { Operator } from './operator/index.ts';
 import type { ProcessClock } from './process-clock.ts';
 import { Restores } from './restores.ts';
@@ -64,6 +66,8 @@ export interface WorldOptions {
   readonly hasAgentOnManager?: boolean;
   /** An operator of applications with data takes the place of the other users. */
   readonly hasOperator?: boolean;
+  /** Only `DataOperator` acts, and its caller starts it. */
+  readonly isDataOnly?: boolean;
   /** After the faults, the operator mends nothing for over five minutes. */
   readonly staysAway?: boolean;
   /** One of those other users turns the tunnel on and off. */
@@ -103,9 +107,12 @@ export class World {
   readonly contacts = new Contacts(this);
   readonly files = new Files(this);
   readonly folders = new Folders(this);
+  readonly tokens = new Tokens(this);
+  readonly commandLine = new CommandLine(this);
   readonly restores = new Restores(this);
   readonly silence = new Silence(this);
   readonly operator: Operator | undefined;
+  readonly hasOperator: boolean;
   readonly #awayMs: number;
   readonly #users: readonly (Client | Owners | Operator | DataPaths)[];
   /** By Raft group: members of one do not hear those of another. */
@@ -127,6 +134,7 @@ export class World {
     this.onPoorAdvice = options.onPoorAdvice;
     this.sabotage = options.sabotage ?? {};
     this.root = options.root;
+    this.hasOperator = options.hasOperator === true || options.isDataOnly === true;
     this.#awayMs = options.staysAway === true ? downLimitMs + 10_000 : 0;
     this.random = seededRandom(seed * 8 + 1);
     this.network = new SimNetwork(this.clock, this.random, latenciesMaxMs[seed % latenciesMaxMs.length] ?? 0);
@@ -263,10 +271,6 @@ export class World {
   /** Infinity: the cluster was never recovered or restored. */
   get msSinceRecovery(): number {
     return this.#group === 0 ? Number.POSITIVE_INFINITY : this.clock.now() - this.#group;
-  }
-
-  get hasOperator(): boolean {
-    return this.operator !== undefined;
   }
 
   skewOf(host: string): number {
@@ -562,6 +566,7 @@ export class World {
   }
 
   async #step(): Promise<void> {
+    await this.commandLine.work();
     await this.clock.advance(stepMs);
     this.contacts.step();
     this.checkers.step();

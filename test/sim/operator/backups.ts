@@ -75,11 +75,6 @@ export class BackupCommands {
     const refusal = { ID: '', IsOver: true, Lines: [], Warnings: [], Failures: [said], Services: [] };
     const result = outcome === 'refused' ? refusal : job?.IsOver ? job : undefined;
     world.trace(`operator: ${request.kind} ends: ${result ? [...result.Lines, ...result.Failures].join('; ') : '?'}`);
-    // A deleted volume that is restored does not return to a service that has another program by now.
-    for (const warning of job?.Warnings ?? []) {
-      const [, service] = /^(\S+) has gone on without volume/i.exec(warning) ?? [];
-      if (service !== undefined) world.folders.giveUp(service);
-    }
     end(result);
     return result;
   }

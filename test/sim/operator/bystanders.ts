@@ -9,6 +9,7 @@ import { TaskState } from '../../../src/model/task-state.ts';
 import type { ClusterView } from '../../../src/model/view.ts';
 import { hasEnded } from '../../../src/model/volumes/move.ts';
 import { mountsOf } from '../files.ts';
+import { writesTokens } from './data/applications.ts';
 import type { Terminal } from './terminal.ts';
 
 interface Watch {
@@ -73,7 +74,7 @@ export class Bystanders {
     const volumes = [...new Set([...moving, ...this.#lastMoving, ...restoring, ...commanded])];
     this.#lastMoving = moving;
     for (const [key, watch] of this.#watches) if (!this.#goesOn(view, watch, volumes)) this.#watches.delete(key);
-    for (const service of view.list('service'))
+    for (const service of [...view.list('service')].filter(({ spec }) => !writesTokens(spec.Labels)))
       for (const task of view.tasksOfService(service.id)) {
         const key = `${service.id} ${task.slot}`;
         const watch = this.#watches.get(key);

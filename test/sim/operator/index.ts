@@ -12,6 +12,7 @@ import { mountsOfSlot } from '../files.ts';
 import type { World } from '../world.ts';
 import { BackupCommands } from './backups.ts';
 import { Bystanders } from './bystanders.ts';
+import { DataOperator } from './data/index.ts';
 import { FolderCommands } from './folders.ts';
 import { HostCommands } from './hosts.ts';
 import { createOrRemove, rotateSecret } from './objects.ts';
@@ -48,6 +49,8 @@ export class Operator {
   readonly #site: SiteCommands | undefined;
   /** Three runs of four have this, but not those below seed 200, on which rare pairs are listed. */
   readonly #folders: FolderCommands | undefined;
+  /** From seed 300 on, every second hundred has this. */
+  readonly #data: DataOperator | undefined;
   readonly #bystanders: Bystanders;
   readonly #remedies: Remedies;
   readonly #underWay: Promise<unknown>[] = [];
@@ -77,6 +80,7 @@ export class Operator {
     this.#site = seed % 10 === 5 ? new SiteCommands(terminal) : undefined;
     const hasFolders = Math.floor(seed / 200) % 4 !== 0;
     this.#folders = hasFolders ? new FolderCommands(terminal, this.#services, this.#hosts) : undefined;
+    this.#data = seed >= 300 && Math.floor(seed / 100) % 2 === 1 ? new DataOperator(world, seed) : undefined;
     this.#bystanders = new Bystanders(terminal);
     this.#remedies = new Remedies(terminal, { services: this.#services, hosts: this.#hosts, backups: this.#backups });
   }
@@ -87,6 +91,7 @@ export class Operator {
     this.#world.dataPaths.closeSomeTurns();
     await this.#site?.create();
     await this.#folders?.create();
+    await this.#data?.create();
     for (let count = 0; count < 2; count++) await this.#services.create('service');
     if (this.#terminal.oneIn(4)) return;
     await sleep(this.#world.clock, 2_500);
@@ -112,6 +117,9 @@ export class Operator {
     });
     this.#beside(async () => {
       while (this.#isActive && this.#folders !== undefined) await this.#folders.act();
+    });
+    this.#beside(async () => {
+      while (this.#isActive && this.#data !== undefined) await this.#data.act();
     });
     this.#beside(async () => {
       while (this.#isActive) {
@@ -243,6 +251,7 @@ export class Operator {
   async lastCommands(): Promise<void> {
     this.#outside.heal();
     for (const work of this.#underWay) await work;
+    await this.#data?.finish();
     const [terminal, { commonHost }] = [this.#terminal, this.#services];
     const volume = terminal.pick(terminal.services.flatMap(volumesOf));
     if (volume === undefined || terminal.oneIn(2)) return;

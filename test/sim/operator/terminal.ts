@@ -8,6 +8,7 @@ import { isOneOff } from '../../../src/model/services/one-off.ts';
 import type { ClusterView } from '../../../src/model/view.ts';
 import type { ManagerHost } from '../manager-host.ts';
 import type { World } from '../world.ts';
+import { writesTokens } from './data/applications.ts';
 
 export type Outcome = 'done' | 'refused' | 'unknown';
 
@@ -41,10 +42,10 @@ export class Terminal {
     return this.world.leader()?.process?.store.view;
   }
 
-  /** The services that have volumes. A one-off task is no service to its user. */
+  /** The services that have volumes, but for those of `DataOperator`. A one-off task is no service to its user. */
   get services(): readonly Service[] {
     return [...(this.view?.list('service') ?? [])].filter(
-      ({ spec }) => spec.TaskTemplate.ContainerSpec.Mounts && !isOneOff(spec.Labels),
+      ({ spec }) => spec.TaskTemplate.ContainerSpec.Mounts && !isOneOff(spec.Labels) && !writesTokens(spec.Labels),
     );
   }
 

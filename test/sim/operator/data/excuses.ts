@@ -1,0 +1,58 @@
+/**
+ * When a task need not find a token. Each excuse is something that the operator has sent, or a
+ * limit that `design/volumes.md` admits. None is a word or a rule of the product.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { findPathBelow } from '../../../../src/worker/executor/memory-files.ts';
+import { listFiles, type Release } from './applications.ts';
+import type { Container, Place } from './container.ts';
+
+/** The last token in one of the application's files. */
+export interface Debt {
+  readonly token: string;
+  /** The last container that has written or found it. */
+  readonly holder: Container;
+  readonly place: Place;
+  readonly isFilled: boolean;
+  /** The time of the first such write to the place. */
+  readonly since: number;
+  /** From then on the cluster can know that the place has files. */
+  knownAt: number;
+}
+
+/** A release has become that of the service. */
+export interface Change {
+  readonly release: Release;
+  /** The volumes and paths that its commands have named. */
+  readonly leaves: ReadonlySet<string>;
+  readonly sentAt: number;
+  readonly kind: 'creation' | 'update' | 'rollback';
+}
+
+/** Whether the operator has said that the volume follows the image, by mounting data amid the image's files. */
+export function followsImage(container: Container, place: Place): boolean {
+  const isData = ({ source, isReadOnly, target }) => source && !isReadOnly && findPathBelow(place.target, target);
+  return container.isFilled(place) && container.release.mounts.some(isData);
+}
+
+/** `changes` are those between the releases of the token's holder and of the container that misses it at `place`. */
+export function findExcuse(debt: Debt, changes: readonly Change[], place: Place): string | undefined {
+  const moves = changes.filter(({ release }) => leadsElsewhere(debt, release));
+  if (changes.some(({ leaves }) => leaves.has(debt.place.source))) return 'a command has named its volume';
+  if (moves.some(({ kind }) => kind === 'rollback')) return 'a rollback has asked for another image or mount';
+  const creations = changes.filter(({ kind }) => kind === 'creation');
+  if ([...moves, ...creations].some(({ sentAt }) => sentAt < debt.knownAt))
+    return 'the first write has followed the verdict';
+  if (changes.slice(0, -1).some(({ release }) => onlyReads(release, debt))) return 'a release has only read its volume';
+  const isCovered = (place.kind === 'scratch' || place.isReadOnly) && findPathBelow(debt.place.target, place.target);
+  return isCovered && changes.length > 0 ? 'the operator has put a tmpfs or a read-only volume below' : undefined;
+}
+
+function leadsElsewhere({ holder: { release: before }, isFilled }: Debt, after: Release): boolean {
+  const getLayout = (one: Release) => [one.name, one.mounts, listFiles(one), isFilled && one.image];
+  return !isDeepStrictEqual(getLayout(before), getLayout(after));
+}
+
+function onlyReads({ mounts }: Release, { place }: Debt): boolean {
+  return mounts.some(({ source, isReadOnly }) => isReadOnly && place.source.endsWith(`_${source}`));
+}
