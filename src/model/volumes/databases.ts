@@ -16,6 +16,10 @@ export interface Database {
   readonly imageFolder?: string;
   /** Matches the programs that start its server, without their folder. */
   readonly programs: RegExp;
+  /** Matches the commands that the entry point of its images passes to the server's program. */
+  readonly commands?: RegExp;
+  /** With this option, its images write to another folder. */
+  readonly otherFolder?: { readonly option: RegExp; readonly folder: string };
   /** Matches the server's option that names its data folder, up to the value. */
   readonly folderOption?: RegExp;
   /** The variable that names its data folder. */
@@ -63,6 +67,7 @@ const rows = {
     folders: ['/data/db', '/var/lib/mongodb', '/bitnami/mongodb', '/data/configdb'],
     images: /^mongo(db)?$/,
     programs: /^mongod$/,
+    otherFolder: { option: /--configsvr\b/, folder: '/data/configdb' },
     folderOption: /--dbpath[= ]/,
     port: 27_017,
     initializesOnce: true,
@@ -117,9 +122,21 @@ const rows = {
   cockroach: {
     title: 'CockroachDB',
     folders: ['/cockroach/cockroach-data'],
-    programs: /^(cockroach|start(-single-node)?)$/,
+    images: /^cockroach$/,
+    programs: /^cockroach start(-single-node)?$/,
+    commands: /^start(-single-node)?$/,
+    folderOption: /--store[= ](?:path=)?/,
   },
   influxdb: { title: 'InfluxDB', folders: ['/var/lib/influxdb', '/var/lib/influxdb2'], programs: /^influxd$/ },
+  influxdb3: {
+    title: 'InfluxDB 3',
+    folders: ['/home/influxdb3/.influxdb3', '/var/lib/influxdb3'],
+    images: /^influxdb3(-core|-enterprise)?$/,
+    programs: /^influxdb3 serve$/,
+    commands: /^serve$/,
+    folderOption: /--data-dir[= ]/,
+    folderVariable: 'INFLUXDB3_DATA_DIR',
+  },
   kafka: {
     title: 'Kafka',
     role: 'queue',

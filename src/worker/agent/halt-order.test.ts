@@ -6,8 +6,8 @@ import { planHalt, shutdownLimitMs, type Turn } from './halt-order.ts';
 const minuteMs = 60_000;
 const routed = { 'tscluster.routes': 'shop.example.com:80' };
 
-function makeTask(name: string, { upstream = [], graceMs = 10_000, labels = {}, image = 'app' } = {}) {
-  const spec = { ContainerSpec: { Image: image, StopGracePeriod: graceMs * 1e6 } };
+function makeTask(name: string, { upstream = [], graceMs = 10_000, labels = {}, image = 'app', env = [] } = {}) {
+  const spec = { ContainerSpec: { Image: image, Env: env, StopGracePeriod: graceMs * 1e6 } };
   return assignedTask(name, { serviceName: name, serviceLabels: labels, spec, upstream });
 }
 
@@ -39,6 +39,12 @@ test.each([
   ],
   ['so they do on the only host', [db, { ...site, upstream: ['db'] }, worker], '', 'worker site db'],
   ['and without any depends_on', [db, site, { ...worker, upstream: [] }, makeTask('api')], '', 'worker api site db'],
+  [
+    "a site with the database's variables is no database",
+    [db, makeTask('site', { labels: routed, env: ['PGDATA=/var/lib/postgresql/data/pgdata'] })],
+    '',
+    'site db',
+  ],
   ['a site that can move does not wait', [db, { ...site, upstream: ['db'] }, worker], 'site worker', 'site+worker db'],
   [
     'what a pinned site needs stays with it',
