@@ -69,7 +69,6 @@ const rules = {
   'left-behind': warning,
   submodule: warning,
   'windows-script': warning,
-  'relative-device': warning,
   'missing-path': failure,
 
   // Data and passwords.

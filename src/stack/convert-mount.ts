@@ -2,6 +2,7 @@ import { defined } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
 import { volumeBackupLabel } from '../model/backups/settings.ts';
 import type { Mount } from '../model/spec.ts';
+import { findBindDevice } from '../model/values/volume-options.ts';
 import { oneNodeLabel } from '../model/volumes/volume.ts';
 import type { VolumeEntry, VolumeUse } from './file/document.ts';
 import { parseBytes } from './file/values.ts';
@@ -100,6 +101,5 @@ function volumeParts(use: VolumeUse, { stack, file }: ConvertInput): Pick<Mount,
 
 /** Finds the path that a volume's `driver_opts` bind, as it is written. */
 export function findBoundDevice({ driver = '', driver_opts: options = {}, external }: VolumeEntry): string | undefined {
-  const isBind = options['o']?.split(',').some((flag) => flag === 'bind' || flag === 'rbind');
-  return isBind && external !== true && ['', 'local'].includes(driver) ? options['device'] : undefined;
+  return external !== true && ['', 'local'].includes(driver) ? findBindDevice(options) : undefined;
 }

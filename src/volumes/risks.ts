@@ -8,12 +8,11 @@ import type { ClusterView } from '../model/view.ts';
 import { oneNodeLabel } from '../model/volumes/volume.ts';
 import { followedBy } from '../tasks/neighbours.ts';
 import { isGlobal } from '../tasks/slot.ts';
-import { isOneNode, listLastingVolumes, listMounts, listOwnedVolumes } from '../tasks/volumes/volumes.ts';
-import { resolveBackupMode } from './backups.ts';
+import { isOneNode, listLastingVolumes, listOwnedVolumes } from '../tasks/volumes/volumes.ts';
 import { findRecordedCopy } from './claims.ts';
 import type { VolumeConsumer } from './consumers.ts';
 import { imagineConsumer, isPinnedApart, isWritingOwner, listSharers } from './consumers.ts';
-import { acceptsSplit } from './split.ts';
+import { acceptsSplit, isDeclaredDisposable, isTiedToFiles, type VolumeUser, writesData } from './split.ts';
 
 /** Lists the warnings of `warnOfSplit` that matter for as long as the service keeps its spec. */
 export function listSplits(view: ClusterView, service: Service): readonly string[] {
@@ -30,25 +29,27 @@ export function listSplits(view: ClusterView, service: Service): readonly string
  * service means each node to have its own files, and files that need no backup may go.
  */
 function needsOneFolder(view: ClusterView, consumer: VolumeConsumer, volume: string): boolean {
-  const mounts = listMounts(consumer.task, volume);
-  if (mounts.every(({ ReadOnly }) => ReadOnly === true) || isOneNode(view, consumer.task, volume)) return false;
-  const labels = mounts.map(({ VolumeOptions }) => VolumeOptions?.Labels);
-  if (resolveBackupMode(view, volume, labels) === 'false') return false;
-  return ![consumer, ...listSharers(view, consumer, volume)].some(isGlobal);
+  const consumers = [consumer, ...listSharers(view, consumer, volume)];
+  if (!writesData(toUser(consumer), volume) || isOneNode(view, consumer.task, volume)) return false;
+  return !consumers.some(isGlobal) && !isDeclaredDisposable(view, { name: volume, users: consumers.map(toUser) });
+}
+
+function toUser({ task, spec }: VolumeConsumer): VolumeUser {
+  return { id: task.serviceId, spec };
 }
 
 /** Warns that each node has its own folder of the volume, unless that is meant. */
 export function warnOfSplit(view: ClusterView, consumer: VolumeConsumer, volume: string): readonly string[] {
   const sharers = listSharers(view, consumer, volume);
   const consumers = [consumer, ...sharers];
-  if (consumers.some((one) => acceptsSplit(view, { id: one.task.serviceId, spec: one.spec }, volume))) return [];
+  if (acceptsSplit(view, { name: volume, users: consumers.map(toUser) })) return [];
   const why =
     consumers.map((one) => explainSplit(view, one, volume, sharers.length > 0)).find(Boolean) ??
     explainSeparation(view, consumer, sharers, volume);
   if (why === undefined) return [];
   const proviso = consumers.some(isGlobal) ? ', which needs replicated services' : '';
   return [
-    `volume "${volume}" of ${consumer.spec.Name} is a separate folder on each node, because ${why}. For one folder, set "x-one-node: true" on the volume (volume-label=${oneNodeLabel.name}=true in --mount)${proviso}`,
+    `volume "${volume}" of ${consumer.spec.Name} is a separate folder on each node, because ${why}. For one folder, set "x-one-node: true" on the volume (with any client, the service's label ${oneNodeLabel.name}=true)${proviso}`,
   ];
 }
 
@@ -63,6 +64,7 @@ function explainSplit(
   // owner asked for.
   if (!ownLabels.sticky.read(spec.Labels))
     return isShared && followedBy(spec).length === 0 ? `${spec.Name} has x-sticky: false` : undefined;
+  if (!isShared && isTiedToFiles(view, spec, volume)) return undefined;
   if (!listOwnedVolumes(view, task, spec).includes(volume)) return `${spec.Name} has several replicas`;
   if (listOwnedVolumes(view, task, scaleToMax(spec)).includes(volume)) return undefined;
   return `autoscaling can give ${spec.Name} several replicas, which do not wait for their data`;

@@ -1,16 +1,18 @@
 /** The leader refuses a write that newly puts data at risk, and lets the ordinary ones through. */
 import { describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
+import { isOneOff } from '../../src/model/services/one-off.ts';
 import { Scene } from './scene.ts';
 
 const folder = '/var/lib/postgresql/data';
 const pg = { image: 'postgres:16', volumes: [`pg:${folder}`] };
 const web = { image: 'web', volumes: ['up:/up'] };
-/** The simulator takes a replica with a folder of its own for a loss, so these stay together. */
-const together = { ...web, deploy: { placement: { constraints: ['node.hostname==a2'] } } };
+const readers = { ...web, volumes: ['up:/up:ro'], scale: 3 };
 const nfs = { driver_opts: { type: 'nfs', o: 'addr=10.0.0.9', device: ':/pg' } };
 const perNode = { replicas: 2, placement: { max_replicas_per_node: 1 } };
 const on = (constraint: string) => ({ deploy: { placement: { constraints: [constraint] } } });
+const startFirst = { deploy: { update_config: { order: 'start-first' } } };
+const bound = (device: string) => ({ driver_opts: { type: 'none', o: 'bind', device } });
 const exclusive = { ...pg, 'x-exclusive': true };
 
 function deploy(scene: Scene, services: object, volumes = {}, flags = '-d') {
@@ -40,7 +42,7 @@ const listTaskIds = (scene: Scene, name: string) =>
   [...scene.view.tasksOfService(scene.view.serviceByName(name).id)].map(({ id }) => id);
 
 const [replicas, rivals] = [/the replicas of app_db can meet/, /both keep a database/];
-const [split, shared] = [/would write to a separate folder/, /on shared storage/];
+const [split, shared] = [/would have a separate folder/, /on shared storage/];
 
 /** Each row: the services, the volumes, and the refusal if there is one. */
 const plans: Readonly<Record<string, readonly [services: object, volumes: object, refusal?: RegExp]>> = {
@@ -108,6 +110,14 @@ const plans: Readonly<Record<string, readonly [services: object, volumes: object
     { pg: nfs },
   ],
   'a pinned database on NFS': [{ db: { ...pg, ...on('node.hostname==a2') } }, { pg: nfs }],
+  'an exclusive database with start-first': [{ db: { ...exclusive, ...startFirst } }, { pg: nfs }],
+  'an exclusive site with start-first': [
+    { web: { ...web, ...startFirst, 'x-exclusive': true } },
+    {},
+    /with stop-first/,
+  ],
+  'a relative device': [{ web }, { up: bound('./up') }, /the device .\/up is relative/],
+  'a device from a template': [{ web }, { up: bound('{{.Service.Labels.dir}}/up') }],
   'a database on a disk': [{ db: pg }, { pg: { driver_opts: { type: 'ext4', device: '/dev/sdb' } } }],
   'replicas with uploads': [{ web: { ...web, scale: 2 } }, {}, split],
   'replicas on one node': [{ web: { ...web, scale: 2 } }, { up: { 'x-one-node': true } }],
@@ -116,6 +126,18 @@ const plans: Readonly<Record<string, readonly [services: object, volumes: object
   'one replica for each node': [{ web: { ...web, deploy: perNode } }, {}],
   'replicas that only read': [{ web: { ...web, volumes: ['up:/up:ro'], scale: 2 } }, {}],
   'replicas on NFS': [{ web: { ...web, scale: 2 } }, { up: nfs }],
+  'readers beside a writer': [{ one: web, web: readers }, {}, split],
+  'a writer beside readers': [{ web: readers, one: web }, {}, split],
+  'readers that follow the writer': [{ one: web, web: { ...readers, ...on('node.services==one') } }, {}],
+  'one reader': [{ one: web, web: { ...readers, scale: 1 } }, {}],
+  'readers beside a global writer': [{ one: { ...web, deploy: { mode: 'global' } }, web: readers }, {}],
+  'a global reader': [{ one: web, web: { ...web, volumes: readers.volumes, deploy: { mode: 'global' } } }, {}],
+  'readers of logs': [{ one: { ...web, volumes: ['up:/app/logs'] }, web: readers }, {}],
+  'replicas with a cache': [{ web: { ...web, volumes: ['up:/var/cache/nginx'], scale: 2 } }, {}],
+  'replicas on one host': [{ web: { ...web, ...on('node.hostname==a2'), scale: 2 } }, {}],
+  'replicas on any worker': [{ web: { ...web, ...on('node.role==worker'), scale: 2 } }, {}, split],
+  'replicas whose files need no backup': [{ web: { ...web, scale: 2 } }, { up: { 'x-backup': false } }],
+  'replicas whose files are disposable': [{ web: { ...web, scale: 2, 'x-sticky': false } }, {}],
   'a global service': [{ web: { ...web, deploy: { mode: 'global' } } }, {}],
 };
 
@@ -151,7 +173,7 @@ describe('a second database server', () => {
     const scene = await Scene.make();
     await scene.create('one', `--update-failure-action rollback --update-monitor 1m ${flags}`);
     await scene.runs('one');
-    await scene.update('one', `--mount-add source=other,target=${folder}`);
+    await scene.update('one', `--mount-add source=other,target=${folder} --leave-volume pg`);
     await scene.world.pass(10_000);
     await scene.create('two', flags);
     scene.exits.set('postgres:16', 1);
@@ -173,56 +195,65 @@ describe('a second database server', () => {
   });
 });
 
-describe('a second replica on a local volume', () => {
-  test('is refused before any write, and passes with the label that any client sends', async () => {
+describe('a one-off of a database', () => {
+  async function run(scene: Scene, service: string, Args: readonly string[]): Promise<string> {
+    const { backend } = scene.world.leader().process.manager;
+    let outcome: string | undefined;
+    const call = backend.call('service.oneOff', { service, command: { Args, Tty: false, OpenStdin: false } });
+    scene.world.run(call.then(() => 'runs', String).then((text) => (outcome = text)));
+    await scene.until('the leader has answered', () => outcome !== undefined);
+    return outcome;
+  }
+  const listOneOffs = (scene: Scene) => [...scene.view.list('service')].filter(({ spec }) => isOneOff(spec.Labels));
+
+  test('may be any tool, but a server only while the service is stopped', async () => {
     const scene = await Scene.make();
-    const services = { first: { image: 'x' }, web: { ...together, scale: 2 } };
-    const { code, stderr } = await deploy(scene, services);
-    expect([code, scene.view.serviceByName('app_first')]).toEqual([1, undefined]);
-    const said = await deploy(scene, services, { up: parse(/labels: \{.*?\}/.exec(stderr)[0]) });
-    expect(said).toMatchObject({ code: 0, stderr: expect.not.stringContaining('separate folder') });
-    // A client that drops the key splits nothing that was one.
-    await deployed(scene, services);
+    await scene.create('one', `--mount source=pg,target=${folder} postgres:16`);
+    await scene.runs('one');
+    for (const tool of ['psql -h one', 'pg_dump -U postgres postgres', 'bash', 'postgres --version'])
+      expect(await run(scene, 'one', tool.split(' ')), tool).toBe('runs');
+    expect(await run(scene, 'one', [])).toContain('would start a server beside that of one in volume "pg"');
+    const [, stop] = /"(tscluster .*?)"/.exec(await run(scene, 'one', ['postgres', '--single']));
+    await scene.sh(stop);
+    expect(await run(scene, 'one', ['postgres', '--single'])).toBe('runs');
+    expect(await run(scene, 'one', ['postgres'])).toContain('the one-off task one-run-');
+    const [, removal] = /"(tscluster .*?)"/.exec(await refused(scene, 'service start one'));
+    await scene.sh(removal, 'service start -d one');
+    expect(listOneOffs(scene)).toHaveLength(4);
   });
 
-  test('passes with the printed option of the mount', async () => {
+  test('does not repeat the script that starts the server', async () => {
     const scene = await Scene.make();
-    await scene.create('web', '--mount source=up,target=/up web');
-    const [option] = /volume-label=\S+/.exec(await refused(scene, 'service scale web=2'));
-    await scene.update('web', `--mount-add source=up,target=/up,${option}`);
-    await scene.sh('service scale web=2');
-    expect(new Set(scene.nodesOf('web')).size).toBe(1);
-    expect(await refused(scene, 'service update -d --mount-add source=up,target=/up web')).toMatch(split);
-  });
-
-  test('is refused when another service takes x-one-node away', async () => {
-    const scene = await Scene.make();
-    await scene.create('owner', '--mount source=up,target=/up,volume-label=tscluster.one-node=true web');
-    await scene.create('web', '--replicas 2 --mount source=up,target=/up web');
-    expect(await refused(scene, 'service update -d --mount-add source=up,target=/up owner')).toMatch(split);
-  });
-
-  test('that runs already is not judged, nor is its start or a rollback to it', async () => {
-    const scene = await Scene.make();
-    await deployed(scene, { web: together });
-    await store(scene, 'app_web', withTwo);
-    expect(scene.found('split').text).toContain('is a separate folder on each node');
-    await deployed(scene, { web: { ...together, scale: 3 } }, {}, '');
-    await scene.sh('stack stop app', 'stack start app');
-    await deployed(scene, { web: { ...together, scale: 3 } }, { up: { 'x-one-node': true } }, '');
-    await scene.sh('stack rollback -d app');
-    expect(JSON.stringify(scene.view.serviceByName('app_web').spec)).not.toContain('one-node');
+    await scene.create('one', `--mount source=pg,target=${folder} own start-db`);
+    expect(await run(scene, 'one', [])).toContain('would start a server');
+    expect(await run(scene, 'one', ['psql'])).toBe('runs');
   });
 });
 
-test('writing x-one-node: false and x-exclusive: false replaces no task, and is stored', async () => {
+test('a database on shared storage passes with the printed label, also with start-first', async () => {
   const scene = await Scene.make();
-  await deployed(scene, { web: together }, {}, '');
-  const before = listTaskIds(scene, 'app_web');
-  const file = [{ web: { ...together, 'x-exclusive': false } }, { up: { 'x-one-node': false } }] as const;
-  await deployed(scene, ...file, '');
-  expect(listTaskIds(scene, 'app_web')).toEqual(before);
-  await scene.sh('service scale app_web=2');
+  const { stderr } = await deploy(scene, { db: { ...pg, ...startFirst } }, { pg: nfs });
+  const labels = parse(/under deploy.labels of db in the stack file, and deploy again:\n(.*)/.exec(stderr)[1]);
+  expect(labels).toEqual({ 'tscluster.exclusive': 'true' });
+  await deployed(scene, { db: { ...pg, deploy: { ...startFirst.deploy, labels } } }, { pg: nfs });
+});
+
+test('a relative device is refused to every client, unless the service has it already', async () => {
+  const scene = await Scene.make();
+  const both = { image: 'web', volumes: ['up:/up', 'pg:/seed:ro'] };
+  const { stderr } = await deploy(scene, { web: both }, { up: bound('uploads'), pg: bound('~/seed') });
+  expect(parse(stderr.match(/^ +- .*/gm).join('\n')).sort()).toEqual(['./uploads:/up', '~/seed:/seed:ro']);
+
+  const options = ['type=none', 'o=bind', 'device=./d'];
+  const mount = `--mount source=dd,target=/d,${options.map((one) => `volume-opt=${one}`).join()}`;
+  for (const line of [
+    `service create -d --no-resolve-image ${mount} web`,
+    `volume create -o ${options.join(' -o ')} dd`,
+  ])
+    expect(await refused(scene, line)).toContain('the device ./d is relative');
+  await scene.create('old', `--replicas 0 ${mount.replace('./d', '/srv/d')} web`);
+  await store(scene, 'old', (spec) => JSON.parse(JSON.stringify(spec).replace('/srv/d', './d')));
+  await scene.update('old', '--env-add A=1');
 });
 
 test('a database that is on shared storage already is not judged, unless it gives up x-exclusive: true', async () => {

@@ -48,9 +48,10 @@ export function hostAccess(labels: Labels = {}): HostAccess {
 
 export const hostLabelNames = Object.values(ownLabels).flatMap(({ name, isOfTask }) => (isOfTask ? [name] : []));
 
-/** Whether both label sets request the same host access. */
+/** Whether both label sets request the same host access. `false` only writes the default out. */
 export function sameHostAccess(a: Labels, b: Labels): boolean {
-  return hostLabelNames.every((name) => (a[name] ?? '') === (b[name] ?? ''));
+  const read = (labels: Labels, name: string): string => (labels[name] === 'false' ? '' : (labels[name] ?? ''));
+  return hostLabelNames.every((name) => read(a, name) === read(b, name));
 }
 
 /** Valid `--allow` values. `device` grants all devices, `device=/dev/dri` only that path. */

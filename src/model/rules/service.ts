@@ -38,6 +38,7 @@ import { logLimits } from '../values/log-options.ts';
 import { checkName } from '../values/names.ts';
 import { findDuplicatePort, publishMode } from '../values/ports.ts';
 import { checkTemplateSizes } from '../values/template.ts';
+import { safeUpdateConfig } from '../volumes/data-folders.ts';
 import { containerRules, notNegative } from './container.ts';
 import { choice, float, integer, labels, list, object, option, string, type Type, unsigned } from './types.ts';
 
@@ -296,7 +297,9 @@ const serviceOptions = object<ServiceSpec>(
     check(spec) {
       checkAutoscale(spec);
       if (isJobSpec(spec) && spec.UpdateConfig !== undefined) throw invalid('Jobs may not have an update config');
-      if (isExclusive(spec.Labels) && [spec.UpdateConfig?.Order, spec.RollbackConfig?.Order].includes('start-first'))
+      // A database stops first whatever its order says.
+      const startsFirst = (config: UpdateConfig | undefined) => safeUpdateConfig(spec, config).order === 'start-first';
+      if (isExclusive(spec.Labels) && [spec.UpdateConfig, spec.RollbackConfig].some(startsFirst))
         throw invalid('an exclusive service never runs two tasks in a slot: update and roll it back with stop-first');
       checkRoutable(spec);
       const isGlobal = (spec.Mode.Global ?? spec.Mode.GlobalJob) !== undefined;

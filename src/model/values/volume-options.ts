@@ -64,6 +64,17 @@ export function findVolumeFileSystem(volume: Mount['VolumeOptions']): VolumeFile
   return fileSystem;
 }
 
+/** Finds the path that the options of a local volume bind, as it is written. */
+export function findBindDevice(options: Labels): string | undefined {
+  return options['o']?.split(',').some((flag) => flag === 'bind' || flag === 'rbind') ? options['device'] : undefined;
+}
+
+/** Finds the relative path that a volume binds. A template may give an absolute one. */
+export function findRelativeDevice(volume: Mount['VolumeOptions']): string | undefined {
+  const device = hasLocalDriver(volume) ? findBindDevice(volume?.DriverConfig?.Options ?? {}) : undefined;
+  return device && !/^(\/|\{\{)/.test(device) ? device : undefined;
+}
+
 /** Whether this is a type of network or FUSE file system, which other hosts may mount too. */
 export function isNetworkFileSystem(type: string): boolean {
   return /^(nfs|cifs|smb|ceph|9p|fuse|autofs|afs|lustre|ocfs2|gfs2|glusterfs|beegfs|orangefs|coda)/.test(type);

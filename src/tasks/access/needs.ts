@@ -26,7 +26,7 @@ import type { Labels, Mount, PortConfig, ServiceSpec } from '../../model/spec.ts
 import { shownImageName } from '../../model/values/image-reference.ts';
 import { collide } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { deniesOneNode } from '../../model/volumes/accepted-split.ts';
+import { readOneNode } from '../../model/volumes/accepted-split.ts';
 import { oneNodeLabel } from '../../model/volumes/volume.ts';
 import { followedBy } from '../neighbours.ts';
 import {
@@ -149,7 +149,7 @@ export function listServiceNeeds(view: ClusterView, limit: Limit, spec: ServiceS
     ...listFiles(view, spec).flatMap(({ kind, file, key }) =>
       owns(limit, file) ? [] : needGrant(limit, `${kind}=${file.Name}`, key),
     ),
-    ...Mounts.flatMap((mount) => listMountNeeds(limit, mount)),
+    ...Mounts.flatMap((mount) => listMountNeeds(limit, mount, spec.Labels)),
     ...(spec.EndpointSpec?.Ports ?? []).flatMap((port) => needPort(view, limit, port)),
     ...listUnfree(routeRows, routesOf(spec)),
     ...routesOf(spec).flatMap((route) => needDomain(view, limit, route)),
@@ -232,7 +232,8 @@ function listNetworkNeeds(view: ClusterView, limit: Limit, { TaskTemplate }: Ser
  * Lists the needs of one mount. A volume whose name begins with the stack's prefix needs no grant:
  * a template can only add to the prefix, and nodes refuse a volume's name with a slash.
  */
-function listMountNeeds(limit: Limit, { Type, Source = '', ReadOnly, VolumeOptions }: Mount): readonly Need[] {
+function listMountNeeds(limit: Limit, mount: Mount, serviceLabels: Labels): readonly Need[] {
+  const { Type, Source = '', ReadOnly, VolumeOptions } = mount;
   const { Labels = {}, NoCopy = false } = VolumeOptions ?? {};
   const labels = [
     ...needStackLabel(limit, Labels, 'volumes'),
@@ -244,9 +245,8 @@ function listMountNeeds(limit: Limit, { Type, Source = '', ReadOnly, VolumeOptio
   if (Source.includes(':')) return [{ what: `the mount of ${Source}`, key: 'volumes' }];
   // Even on a single mount, these labels decide on the backups and the node of the whole volume.
   // `x-one-node: false` decides nothing: it only accepts the default.
-  const settings = Object.keys(pickSettings(Labels)).filter(
-    (name) => name !== oneNodeLabel.name || !deniesOneNode(Labels),
-  );
+  const settings = Object.keys(pickSettings(Labels)).filter((name) => name !== oneNodeLabel.name);
+  if (Type === 'volume' && readOneNode(mount, serviceLabels) === true) settings.push(oneNodeLabel.name);
   if (settings.length > 0) return settings.map((name) => ({ what: `the label ${name} on ${Source}`, key: 'volumes' }));
   // A read-only mount can still change a volume: the image's files fill an empty volume, and the
   // first mount gives the volume its labels.

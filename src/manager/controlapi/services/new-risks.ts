@@ -3,24 +3,31 @@
 import { invalid } from '../../../lib/errors.ts';
 import { judgeSecondServer, judgeSharedStorage } from '../../../volumes/database-risks.ts';
 import { judgeKeptVolumes } from '../../../volumes/kept-changes.ts';
+import { judgeRelativeDevice } from '../../../volumes/relative-device.ts';
 import type { Judge, ServiceWrite } from '../../../volumes/service-write.ts';
 import { judgeSplit } from '../../../volumes/split.ts';
 
 /**
- * `change`: somebody asks for a spec. `return`: a rollback or a start brings back a spec that has
- * been accepted before. That is often a repair, so only what destroys data at once may stop it.
+ * `change`: somebody asks for a spec. `return`: a rollback, a start or a one-off uses a spec that
+ * has been accepted before. That is often a repair, so only what destroys data at once may stop it.
  */
 export type WriteKind = 'change' | 'return';
 
+/** Neither answer to a split is right for a database's replicas, so they only hear of their servers. */
+const judgeReplicas: Judge = (write) => judgeSecondServer(write) ?? judgeSplit(write);
+
 const judges: Readonly<Record<WriteKind, readonly Judge[]>> = {
-  change: [judgeKeptVolumes, judgeSecondServer, judgeSharedStorage, judgeSplit],
+  change: [judgeRelativeDevice, judgeKeptVolumes, judgeReplicas, judgeSharedStorage],
   return: [judgeSecondServer],
 };
 
-/** Errors: `invalid`, with the first refusal. */
+/** Lists all reasons to refuse the write, each with its way on. */
+export function listNewRisks(write: ServiceWrite, kind: WriteKind): readonly string[] {
+  return judges[kind].flatMap((judge) => judge(write) ?? []);
+}
+
+/** Errors: `invalid`, with all refusals. */
 export function refuseNewRisks(write: ServiceWrite, kind: WriteKind): void {
-  for (const judge of judges[kind]) {
-    const refusal = judge(write);
-    if (refusal !== undefined) throw invalid(refusal);
-  }
+  const refusals = listNewRisks(write, kind);
+  if (refusals.length > 0) throw invalid(refusals.join('\n'));
 }
