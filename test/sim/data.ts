@@ -71,7 +71,7 @@ export class HostVolumes {
         remove: (...which) => process.outside(() => disk.remove(...which)),
         has: (name) => archives.whenImported([name], () => process.outside(() => disk.has(name))),
         hasBindSource: async (path) => this.paths.has(path),
-        hasBindFiles: (path) => process.outside(async () => this.#world.folders.hasFiles(disk, path)),
+        hasBindFiles: (path, folder) => process.outside(async () => this.#world.folders.hasFiles(disk, path, folder)),
         keep: (name) => disk.keep(name),
         stamp: (name, stamp) => process.outside(() => disk.stamp(name, stamp)),
         onChange: (handle) => (disk.onChange(handle), archives.onChange(handle)),

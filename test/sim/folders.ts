@@ -59,8 +59,11 @@ export class Folders {
     return this.#local.get(disk);
   }
 
-  hasFiles(disk: MemoryVolumes, path: string): boolean {
-    return this.at(disk, path).has(path);
+  /** A path below which nothing is recorded stands for any files. */
+  hasFiles(disk: MemoryVolumes, path: string, folder = ''): boolean {
+    const paths = this.at(disk, path);
+    const isDetailed = folder !== '' && paths.values().some((one) => one.startsWith(`${path}/`));
+    return paths.has(isDetailed ? `${path}/${folder}` : path);
   }
 
   /** Lists the living hosts that have the service's files. */
