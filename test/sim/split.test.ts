@@ -198,7 +198,7 @@ describe('a service without replicas', () => {
 
   test("returns to its last size after its replicas wrote to an image's VOLUME", async () => {
     const { scene, deploy, refuse, getService } = await make();
-    for (const { volumes } of scene.world.agents) volumes.disk.imageVolumes.set('site', { '/d': '' });
+    for (const { volumes } of scene.world.agents) volumes.disk.imageVolumes.set('site:1', { '/d': '' });
     const write = async () => {
       for (const { executor, volumes } of scene.world.agents)
         for (const id of executor.running()) {
@@ -207,14 +207,14 @@ describe('a service without replicas', () => {
         }
       await scene.world.pass(5_000);
     };
-    await deploy({ a: { image: 'site', scale: 3 } });
+    await deploy({ a: { image: 'site:1', scale: 3 } });
     await write();
     await scene.sh('service scale app_a=0');
     await scene.world.pass(5_000);
     await scene.sh('service scale app_a=3');
     expect([scene.nodesOf('app_a').length, getService('app_a').keptVolumes ?? []]).toEqual([3, []]);
 
-    await deploy({ a: { image: 'site', scale: 1, user: '1' } });
+    await scene.sh('service scale app_a=1');
     await write();
     await scene.sh('service scale app_a=0');
     expect(await refuse('service scale app_a=2')).toContain('another replica would not have them');
