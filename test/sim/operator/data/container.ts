@@ -1,7 +1,7 @@
 /** A running container of one of the applications, and the files that it sees. */
 import { posix } from 'node:path';
 import type { AssignedTask } from '../../../../src/model/messages/assignment.ts';
-import { findPathBelow, formatFiles, parseFiles } from '../../../../src/worker/executor/memory-files.ts';
+import { formatFiles, parseFiles } from '../../../../src/worker/executor/memory-files.ts';
 import type { AgentHost } from '../../agent-host.ts';
 import type { World } from '../../world.ts';
 import { codeFiles, listFiles, type Release } from './applications.ts';
@@ -57,10 +57,9 @@ export class Container {
     const files = new Map(parseFiles(texts.get(place.source))).set(place.path, this.read(place) + text);
     texts.set(place.source, formatFiles(files));
     if (place.kind !== 'bind') return true;
-    for (let path = posix.join(place.source, place.path); findPathBelow(place.source, path);) {
-      path = posix.dirname(path);
-      this.#world.folders.at(this.host.volumes.disk, path).add(path);
-    }
+    const paths = this.#world.folders.at(this.host.volumes.disk, place.source);
+    for (let path = posix.join(place.source, place.path); path.startsWith(place.source); path = posix.dirname(path))
+      paths.add(path);
     return true;
   }
 
