@@ -115,7 +115,8 @@ export class HostArchives implements VolumeArchives {
     if (facts.mark?.state !== 'old' && facts.mark?.replaces === undefined) checkUnmarked(volume, facts.mark);
     const text = disk.contents.get(volume) ?? '';
     // A move may have overtaken the request.
-    const wasLatest = facts.mark !== undefined || this.#world.files.isLatest(volume, text);
+    const { tokens, files } = this.#world;
+    const wasLatest = facts.mark !== undefined || (tokens.hasVolume(volume) ? tokens : files).isLatest(volume, text);
     const wasPaused = this.#host.paused.has(volume);
     return { volume, text, copiedAt: this.#world.clock.now(), folder: facts.createdAt, wasLatest, wasPaused };
   }

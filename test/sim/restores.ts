@@ -92,7 +92,7 @@ export class Restores {
   /** A node has unpacked an archive. Without a consent, `Files` objects to the loss or to its use. */
   arrived(volume: string, text: string, host: string, hasReplaced: boolean): void {
     const asking = this.#commands.findLast(({ of }) => of === 'all' || of.volume === volume);
-    if (asking !== undefined) this.#world.tokens.restored(volume);
+    if (asking !== undefined && this.#world.tokens.hasVolume(volume)) return this.#world.tokens.restored(volume);
     if (hasReplaced && asking !== undefined && !this.volumes.includes(volume)) {
       this.#world.violate({ invariant: 'overwrites', text: `"${volume}" on ${host}` });
       asking.volumes.add(volume);

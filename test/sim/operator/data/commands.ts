@@ -26,6 +26,8 @@ export type Edit = Partial<Release & Pick<StackFile, 'stack' | 'replicas' | 'isS
 
 export interface Manner {
   readonly client?: 'stack deploy' | 'service update' | 'docker';
+  /** What the operator names from the start. */
+  readonly leaves?: readonly string[];
   /** The operator answers a refusal with the flag that it prints. */
   readonly consents?: boolean;
   /** The service that has left the file is removed by hand. */
@@ -75,7 +77,7 @@ export class DataCommands {
     const release = isNew && { number: ++this.#count, release: { ...this.file.release, ...rest } };
     const file = { ...this.file, stack, replicas, isSticky, ...release };
     const wasCalm = world.calm;
-    const first = await this.#send(file, [], manner);
+    const first = await this.#send(file, manner.leaves ?? [], manner);
     const names = [...first.said.matchAll(/--leave-volume[ =]'?([^\s']+)/g)].flatMap(([, list]) =>
       list.split(/[,.]/).filter(Boolean),
     );

@@ -51,6 +51,8 @@ export class Tokens {
   readonly #running = new Set<Container>();
   readonly #written = new Set<string>();
   readonly #restored = new Set<string>();
+  /** The names of their volumes begin with that of a stack, or with a task's id. */
+  readonly #prefixes = new Set<string>();
   #count = 0;
 
   constructor(world: World) {
@@ -70,6 +72,7 @@ export class Tokens {
   sending(file: StackFile, leaves: readonly string[]): void {
     const sent = this.#sent.getOrInsert(file.number, { file, leaves: new Set(), at: 0 });
     sent.at = this.#now;
+    this.#prefixes.add(`${file.stack}_`);
     for (const name of leaves) sent.leaves.add(name);
   }
 
@@ -78,6 +81,17 @@ export class Tokens {
     const story = this.#getStory(stack);
     story.heirs = [];
     for (const [at, { place }] of story.debts) if (place.kind !== 'bind') story.debts.delete(at);
+  }
+
+  /** Whether the volume is one of these stacks', with a name or without. */
+  hasVolume(volume: string): boolean {
+    return this.#prefixes.values().some((prefix) => volume.startsWith(prefix));
+  }
+
+  /** Whether a copy of the volume has its last tokens. */
+  isLatest(volume: string, text: string): boolean {
+    const debts = [...this.#stories.values()].flatMap((story) => [...story.debts.values()]);
+    return debts.every((debt) => debt.place.source !== volume || text.includes(debt.token) || this.#findMishap(debt));
   }
 
   /** The operator's restore has put a backup in the volume's place. */
@@ -100,6 +114,7 @@ export class Tokens {
     );
     this.#world.trace(`${container.name} starts ${release.image} on ${found.join(' and ')}`);
     this.#checkStrangers(container);
+    this.#prefixes.add(`${task.id}-`);
     this.#running.add(container);
     this.#adopt(container);
     const writeLater = () =>
