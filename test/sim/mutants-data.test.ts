@@ -8,10 +8,12 @@ import { seededRandom } from '../../src/lib/random.ts';
 import * as restorePlan from '../../src/manager/backups/restore-plan.ts';
 import * as handover from '../../src/manager/orchestrator/reconcile/handover.ts';
 import * as keptWrites from '../../src/manager/writes/kept-volumes.ts';
+import * as removal from '../../src/manager/writes/volume-removal.ts';
 import * as update from '../../src/model/releases/update.ts';
 import type { Mount } from '../../src/model/spec.ts';
 import * as problems from '../../src/problems/services.ts';
 import { isOnNode } from '../../src/tasks/task.ts';
+import * as claims from '../../src/volumes/claims.ts';
 import * as home from '../../src/volumes/home.ts';
 import * as lost from '../../src/volumes/lost.ts';
 import { DependencyStore } from '../../src/worker/agent/assignments.ts';
@@ -235,6 +237,33 @@ const mutants: readonly Mutant[] = [
     },
     mutate: () => vi.spyOn(home, 'findHomes').mockReturnValue([]),
     scenario: (run) => run.powerOff('a1').then(() => run.world.pass(4_000)),
+    complaint: /^files: .* sees nothing/,
+  },
+  {
+    name: 'a removal that never reached its node, and later ends a claim that a service uses',
+    async prepare(run) {
+      await run.save();
+      run.world.run(run.services.act('stop', run.view.serviceByName('db')));
+      await run.until('it has stopped', () => run.at() === undefined);
+      await run.world.pass(2_000);
+      const { store } = run.world.leader().process;
+      run.world.run(store.transact((tx) => removal.markDeleting(tx, 'data', [tx.get('node', 'a1')], true)));
+      await run.world.pass(500);
+    },
+    mutate() {
+      const { completeRemovals } = removal;
+      vi.spyOn(removal, 'completeRemovals').mockImplementation((...args) => {
+        const unused = vi.spyOn(claims, 'listConsumers').mockReturnValue([]);
+        completeRemovals(...args);
+        unused.mockRestore();
+      });
+    },
+    async scenario(run) {
+      run.hosts.loseFolder('data');
+      await run.world.pass(5_000);
+      run.world.run(run.services.act('start', run.view.serviceByName('db')));
+      await run.world.pass(5_000);
+    },
     complaint: /^files: .* sees nothing/,
   },
   {
