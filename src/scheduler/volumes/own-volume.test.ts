@@ -710,7 +710,7 @@ test('a service gets one warning that its task waits for the volume', async () =
 test('a second replica, which would get none of the data, is refused', async () => {
   const world = await running();
   const request = { id: 'db', version: world.get('db')?.meta.version ?? 0, spec: specOf(replicas(2)) };
-  await expect(control(world).call('service.update', request)).rejects.toThrow('x-one-node');
+  await expect(control(world).call('service.update', request)).rejects.toThrow('tscluster.one-node=true');
 });
 
 describe('the preview of a node', () => {
