@@ -137,7 +137,7 @@ async function serviceAction(client: Client, request: Request): Promise<Action> 
   const { Image: image } = changed.TaskTemplate.ContainerSpec;
   const lookup = request.kind === 'image' && !image.includes('@') && (await lookUpImage(client, { image, service }));
   const spec = lookup ? pinImage(changed, lookup, (text) => notices.push(text)) : changed;
-  const { Forecast, Warnings } = await client.services.dryRun(spec, service.ID);
+  const { Forecast, Warnings } = await client.services.dryRun(spec, service.ID, { isRollback: back !== undefined });
   const update = {
     from: service.Spec,
     to: spec,

@@ -76,7 +76,6 @@ const rules = {
   'volume-anonymous': { ...warning, precedesWrites: true },
   'earlier-secret': { ...warning, precedesWrites: true },
   'unused-volume': warning,
-  'other-hostname': warning,
   'has-backup': warning,
   'two-writers': warning,
   'stops-first': warning,

@@ -341,17 +341,6 @@ const rows: Readonly<Record<string, Row>> = {
       p.world.files.giveUp(p.data, { text: p.repository.archives(p.data)[0].text }), runCommand(p, text)
     ),
   },
-  'other-hostname': {
-    async provoke(p) {
-      p.set('queue', { volumes: ['./queue:/var/lib/rabbitmq'] });
-      await p.deployed();
-      p.set('broker', p.file.services.queue);
-      await p.shell.ok('service stop app_queue');
-      delete p.file.services.queue;
-    },
-    says: /app_broker: .* app_queue .* write hostname: "queue"/,
-    remedy: (p, text) => (writeKey('broker', /write (hostname: .*)/)(p, text), p.shell.ok('service rm app_queue')),
-  },
   'missing-path': { provoke: (p) => p.mounts('/srv/d:/d'), says: /is on no node/ },
   'own-name': {
     provoke: (p) => p.set('a', { hostname: 'b', healthcheck: { test: 'wget http://a/' } }),

@@ -12,6 +12,7 @@ import { param } from '../query.ts';
 
 const keyLabelsMax = 100;
 const keyLabelLengthMax = 100;
+const leavesMax = 1_000;
 
 export const secretChange = object<SecretChange>(
   { Before: string, After: string },
@@ -34,7 +35,21 @@ const stepRules = object<DeployStep>(
 /** Reads our own parameters, with which `stack deploy` creates and updates services. */
 export function deployStep(request: FastifyRequest): DeployRecords {
   const replaces = param(request, 'replaces');
-  return { ...readStep(request), ...readCommit(request), ...readVariables(request), ...(replaces && { replaces }) };
+  return {
+    ...readStep(request),
+    ...readCommit(request),
+    ...readVariables(request),
+    ...readLeaves(request),
+    ...(replaces && { replaces }),
+  };
+}
+
+function readLeaves(request: FastifyRequest): DeployRecords {
+  const text = param(request, 'leaves');
+  if (text === '') return {};
+  const leaves = decodeBody(Buffer.from(text), list(string)) ?? [];
+  if (leaves.length > leavesMax) throw invalid(`leaves: at most ${leavesMax} names`);
+  return { leaves };
 }
 
 function readVariables(request: FastifyRequest): DeployRecords {

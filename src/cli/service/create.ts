@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { parseRoute } from '../../model/routes/route.ts';
 import { ownLabels } from '../../model/services/labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
+import { withLeftVolumes } from '../../model/volumes/kept.ts';
 import { parsePublish } from '../../stack/ports.ts';
 import type { Context } from '../context.ts';
 import { collect, collectAs, collectLabel } from '../options.ts';
@@ -47,6 +48,7 @@ export function define(command: Command, ctx: Context): void {
     .option('--group <group>', 'Set one or more supplementary user groups for the container', collect)
     .option('--host <host>', 'Set one or more custom host-to-IP mappings (host:ip)', collectAs(parseHost))
     .option('-l, --label <label>', 'Service labels', collectLabel)
+    .option('--leave-volume <name>', 'Start without this volume of a removed service, although it has files', collect)
     .option('--mode <mode>', 'Service mode ("replicated", "global", "replicated-job", "global-job")')
     .option('--mount <mount>', 'Attach a filesystem mount to the service', collectAs(parseMount))
     .option('--name <name>', 'Service name')
@@ -72,7 +74,9 @@ async function createService(
   const { flags } = given;
   const envFileLines = await readEnvFiles(ctx, flags.envFile ?? []);
   const login = flags.withRegistryAuth === true ? await findLogin(ctx, given.image) : undefined;
-  const written = await withReferences(ctx, createSpec({ ...given, envFileLines, environment: ctx.env }), flags);
+  const made = createSpec({ ...given, envFileLines, environment: ctx.env });
+  const left = [...ownLabels.leaveVolume.read(made.Labels), ...(flags.leaveVolume ?? [])];
+  const written = await withReferences(ctx, flags.leaveVolume ? withLeftVolumes(made, left) : made, flags);
   const client = await ctx.client();
   const { spec, auth } = await resolveImage(ctx, written, { login, hasImage: true, mayAsk: flags.resolveImage });
   await warnOfNameServers(ctx, spec, flags.dns);

@@ -58,7 +58,8 @@ function locate({ serviceName, serviceId }: Task, node: Node): Omit<BindHome, 'f
 
 function putHome(tx: Transaction, home: BindHome): void {
   const cluster = tx.cluster();
-  if (cluster === undefined || sameSpec(findStoredHome(tx, home.service), home)) return;
+  if (cluster === undefined || cluster.bindHomes?.some((one) => one.service === home.service && sameSpec(one, home)))
+    return;
   const others = (cluster.bindHomes ?? []).filter(({ service }) => service !== home.service);
   const surplus =
     others.length < bindHomesMax ? undefined : (others.find(({ service }) => !tx.serviceByName(service)) ?? others[0]);

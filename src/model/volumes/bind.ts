@@ -38,6 +38,9 @@ export interface TaskBind {
   readonly needsFiles?: true;
 }
 
+/** Files that do not count: they keep an empty folder in git, or a file manager leaves them. */
+export const placeholders: readonly string[] = ['.gitkeep', '.keep', '.gitignore', '.DS_Store'];
+
 /** The most binds of one task that count. */
 export const bindsMax = 32;
 /** The most records in the cluster. Those of removed services go first. */

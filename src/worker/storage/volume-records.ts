@@ -21,7 +21,6 @@ import {
   anonymousLabel,
   type CopyMark,
   type VolumeFacts,
-  type VolumeUse,
   type VolumeUses,
 } from '../../model/volumes/volume.ts';
 import { namesIn, readJson } from '../system/files.ts';
@@ -60,13 +59,16 @@ export class VolumeRecords {
     return writeAtomically(join(this.#directory, record.name, 'volume.json'), JSON.stringify(record));
   }
 
-  async writeUse(name: string, use: VolumeUse): Promise<void> {
+  async writeUse(name: string, use: Omit<VolumeUses, 'earlier'>): Promise<void> {
     const path = join(this.#directory, name, 'used.json');
     await writeAtomically(path, JSON.stringify(addUse(use, await readJson(path))));
   }
 
-  writeUses(name: string, { usedBy, usedAt, earlier }: VolumeUses): Promise<void> {
-    return writeAtomically(join(this.#directory, name, 'used.json'), JSON.stringify({ usedBy, usedAt, earlier }));
+  writeUses(name: string, { usedBy, usedAt, target, earlier }: VolumeUses): Promise<void> {
+    return writeAtomically(
+      join(this.#directory, name, 'used.json'),
+      JSON.stringify({ usedBy, usedAt, target, earlier }),
+    );
   }
 
   async hasFiles(name: string): Promise<boolean> {

@@ -1,5 +1,5 @@
 /** Plain folders. What needs a mount is in `test/contract/volumes.test.ts`. */
-import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -101,6 +101,20 @@ test('a deletion that fails in the background is logged, and the next daemon com
   vi.mocked(programs.runUnqueued).mockRestore();
   void new Volumes({ directory: host.directory, clock: realClock });
   await expect.poll(() => readdirSync(host.directory)).toEqual([]);
+});
+
+test("a folder of a volume or bind has no files if it has only placeholders, and a link's target stays unknown", async () => {
+  const { volumes, write } = node();
+  const root = dirname(await write('data', 'task'));
+  for (const folder of ['uploads', 'new/empty']) mkdirSync(join(root, folder), { recursive: true });
+  for (const file of ['uploads/a', 'new/.gitkeep']) writeFileSync(join(root, file), '');
+  symlinkSync(join(root, 'new'), join(root, 'link'));
+  const expected = { uploads: true, new: false, missing: false, 'link/missing': true, '../missing': true };
+  for (const [folder, hasFiles] of Object.entries(expected)) {
+    const [{ isEmpty = false }] = await volumes.list(false, 'data', folder);
+    expect([folder, await volumes.hasBindFiles(root, folder), !isEmpty]).toEqual([folder, hasFiles, hasFiles]);
+  }
+  expect([await volumes.hasBindFiles(root), await volumes.hasBindFiles(join(root, 'new'))]).toEqual([true, false]);
 });
 
 test('the answer about one volume says that it is empty, but not if it has an empty file', async () => {

@@ -46,6 +46,7 @@ export interface CreateFlags extends CommonFlags, RouteFlags {
   readonly group?: string[];
   readonly host?: string[];
   readonly label?: string[];
+  readonly leaveVolume?: string[];
   readonly mode?: string;
   readonly mount?: Mount[];
   readonly name?: string;

@@ -8,7 +8,7 @@ const groups: FlagGroups = [
     /^--(name|mode|replicas|label|max-concurrent|image|args|force|rollback$|dry-run|show-values|detach|quiet|timeout)\b(?!-max)/,
   ],
   ['Network', /^--(network|publish|route|endpoint-mode|dns|host(?!name)|drain-)/],
-  ['Files and storage', /^--(config|secret|mount|read-only|exclusive)/],
+  ['Files and storage', /^--(config|secret|mount|leave-volume|read-only|exclusive)/],
   ['Placement and resources', /^--(constraint|placement|replicas-max|limit|reserve|generic|failover-delay)/],
   ['Health and restarts', /^--(health|no-healthcheck|restart|stop)/],
   ['Updates and rollbacks', /^--(update|rollback)-/],

@@ -22,7 +22,7 @@ export async function checkGrants(
   const withoutData = (files: StackPlan['secrets']) => files.map((file) => ({ ...file, Data: '' }));
   const present = await client.services.list({ label: [`${stackLabel}=${stack}`] });
   // A hostname that the deploy adds needs its grant too.
-  const { services } = settleHostnames(plan.services, present);
+  const services = settleHostnames(plan, present);
   const refusals = await client.access.check({
     Plan: {
       services: services.map(({ spec }) => ({ spec })),

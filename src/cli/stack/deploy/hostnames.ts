@@ -1,43 +1,36 @@
 /** Settles the hostnames of a deploy's services whose data depends on them. */
 
 import type { ApiService } from '../../../client/index.ts';
-import { printable } from '../../../lib/text.ts';
+import { hasSameImage } from '../../../model/services/renamed.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { dataFolderOf } from '../../../model/volumes/data-folders.ts';
 import { addStableHostname } from '../../../model/volumes/hostname-risk.ts';
-import type { ServicePlan } from '../../../stack/convert.ts';
-import type { Notice } from '../../../stack/deploy/notices.ts';
+import type { ServicePlan, StackPlan } from '../../../stack/convert.ts';
+import { listOrphans } from '../../../stack/deploy/operations.ts';
 
 /**
- * Adds the hostnames that the leader would add. Warns of a new service that takes over the data
- * folder of a service that has left the file, but not that service's hostname.
+ * Adds the hostnames that the leader would add. A renamed service takes that of its old self, since
+ * a queue finds its data only under that name.
  */
-export function settleHostnames(
-  planned: readonly ServicePlan[],
-  present: readonly ApiService[],
-): { readonly services: readonly ServicePlan[]; readonly notices: readonly Notice[] } {
-  const services: ServicePlan[] = [];
-  const notices: Notice[] = [];
+export function settleHostnames(plan: StackPlan, present: readonly ApiService[]): readonly ServicePlan[] {
   const specs = present.map(({ Spec }) => Spec);
-  const dropped = specs.filter(({ Name }) => !planned.some(({ spec }) => spec.Name === Name));
-  for (const service of planned) {
-    const existing = specs.find(({ Name }) => Name === service.spec.Name);
-    const spec = addStableHostname(service.spec, existing);
-    services.push({ ...service, spec });
-    if (existing !== undefined || spec === service.spec) continue;
-    const former = dropped.find((one) => sharesDataFolder(spec, one));
-    const last = former?.TaskTemplate.ContainerSpec.Hostname;
-    if (former === undefined || !last || last === spec.TaskTemplate.ContainerSpec.Hostname) continue;
-    const text = `${spec.Name}: it finds the data of ${former.Name} only under that service's hostname. To keep that data, write hostname: ${JSON.stringify(last)}`;
-    notices.push({ kind: 'other-hostname', text: printable(text), services: [service.key] });
-  }
-  return { services, notices };
-}
-
-/** Whether both specs mount the same volume or path at a database's folder. */
-function sharesDataFolder(one: ServiceSpec, other: ServiceSpec): boolean {
-  const source = findDataSource(one);
-  return source !== undefined && source === findDataSource(other);
+  const findPresent = ({ Name }: ServiceSpec) => specs.find((one) => one.Name === Name);
+  const wanted = plan.services.map(({ spec }) => spec);
+  const added = wanted.filter((spec) => findPresent(spec) === undefined);
+  const dropped = specs.filter(({ Name }) => !wanted.some((spec) => spec.Name === Name));
+  const orphans = listOrphans(plan, specs);
+  const findFormer = (spec: ServiceSpec): ServiceSpec | undefined => {
+    const source = findDataSource(spec);
+    const sharer = source === undefined ? undefined : dropped.find((one) => findDataSource(one) === source);
+    // The files may also be copied, or have been in a kept volume. Then only the image tells.
+    const [formers, successors] = [orphans, added].map((all) => all.filter((one) => hasSameImage(one, spec)));
+    const former = sharer ?? (formers?.length === 1 && successors?.length === 1 ? formers[0] : undefined);
+    return former?.TaskTemplate.ContainerSpec.Hostname ? former : undefined;
+  };
+  return plan.services.map((one) => ({
+    ...one,
+    spec: addStableHostname(one.spec, findPresent(one.spec) ?? findFormer(one.spec)),
+  }));
 }
 
 function findDataSource(spec: ServiceSpec): string | undefined {

@@ -1,11 +1,12 @@
 import { execFileSync } from 'node:child_process';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { parse } from 'yaml';
 import { selfId } from '../../../api/testing/fake-node.ts';
+import { Client } from '../../../client/client.ts';
 import { memoryDescription } from '../../../worker/executor/memory.ts';
 import { MemoryVolumes } from '../../../worker/executor/memory-volumes.ts';
 import { assignedTask } from '../../../worker/testing/tasks.ts';
-import { type Files, file, mounting, node, project, says } from '../../testing/project.ts';
+import { type Files, file, mounting, project, says } from '../../testing/project.ts';
 
 /** Deploys the stack, and lets the tasks of `app_a` write `text` into their volumes. */
 async function deployed(files: Files, text = 'rows', flags = '') {
@@ -18,7 +19,14 @@ async function deployed(files: Files, text = 'rows', flags = '') {
   for (let slot = 1; slot <= (spec.Mode.Replicated.Replicas ?? 1); slot++)
     disk.use(assignedTask(`t${slot}`, { serviceName: 'app_a', slot, spec: spec.TaskTemplate }));
   for (const name of await disk.names()) disk.contents.set(name, text);
+  await report(app, disk);
   return Object.assign(app, { disk });
+}
+
+/** Stores what the node's agent would report of its volumes. */
+async function report(app: Awaited<ReturnType<typeof project>>, disk: MemoryVolumes): Promise<void> {
+  const volumes = (await disk.list(false)).map(({ name, usedBy, usedAt }) => ({ name, usedBy, usedAt }));
+  await app.api.node.store.transact((tx) => tx.update('node', { ...tx.get('node', selfId), volumes }));
 }
 
 /** Writes the printed line that keeps the files into the service `key`, and returns the file. */
@@ -74,7 +82,6 @@ describe.each<[string, Files, Files, string?]>([
   ['an anonymous volume', using('one:/d'), mounting('/d')],
   ['a removed mount', using('one:/d'), file({ a: { image: 'x' } })],
   ['another volume at another target', using('one:/d'), using('two:/e')],
-  ['another read-only volume', using('one:/d:ro'), using('two:/d:ro')],
 ])('with %s', (_, first, second, flags = '') => {
   test('a deploy stops, and both ways that it prints work', async () => {
     const app = await deployed(first);
@@ -149,13 +156,13 @@ test.each<[string, Files, Files, string?]>([
   ['the same volume at another target', using('one:/d'), using('one:/e')],
   ['another key for the same name', using('one:/d'), named('app_one')],
   ['another name for the same share', nfs('one'), nfs('two')],
+  ['another read-only volume', using('one:/d:ro'), using('two:/d:ro')],
   ['a removed read-only mount', using('one:/d:ro'), using()],
   [
     'a volume that goes to another service',
     using('one:/d'),
     services({ a: { image: 'x' }, b: { image: 'y', volumes: ['one:/d'] } }),
   ],
-  ['a second service of one image', using('one:/d'), services({ b: { image: 'x', volumes: ['two:/d'] } })],
   ['a pruned service', using('one:/d'), services({ b: { image: 'y', volumes: ['two:/d'] } }), '--prune '],
 ])('%s passes', async (_, first, second, flags = '') => {
   const app = await deployed(first);
@@ -170,18 +177,21 @@ test('a removed stack comes back on its volume, also beside a new one', async ()
   expect(await app.deploy()).toMatchObject({ code: 0 });
 });
 
-test.each<[string, string, unknown[], string[], number]>([
-  ['a volume', '/d', ['one:/d'], ['/srv/shop'], 1],
-  ['a volume, if no node has it', '/d', ['one:/d'], [], 0],
-  ['a path that no node has', '/d', ['/srv/${COMPOSE_PROJECT_NAME:-shop}:/d'], ['/srv/shop'], 1],
-  ['a path that a node has', '/d', ['/srv/app:/d'], ['/srv/shop', '/srv/app'], 0],
-  ["nothing, at a database's folder", '/var/lib/mysql', [], ['/srv/shop'], 1],
-  ['nothing, elsewhere', '/d', [], ['/srv/shop'], 0],
-])('a bind that gives way to %s', async (_, target, volumes, paths, code) => {
-  const app = await deployed(using(`/srv/shop:${target}`));
-  app.nodes = [node('n1', 'answered', ...paths)];
-  app.write(using(...volumes));
-  const first = await app.deploy();
-  expect([first.code, first.stderr.includes('--leave-volume /srv/shop,')]).toEqual([code, code === 1]);
-  expect((await app.deploy('--leave-volume /srv/shop app')).code).toBe(0);
+test.each<[string, Files, number]>([
+  ['another volume', using('two:/d'), 1],
+  ['another target', using('one:/e'), 1],
+  ['a volume below', using('one:/d', 'two:/d/e'), 1],
+  ['another name of the service', services({ b: { image: 'x' } }), 1],
+  ['a second volume', using('one:/d', 'two:/e'), 0],
+])('with a leader that does not judge data, only a changed mount stops a deploy: %s', async (_, second, code) => {
+  const app = await deployed(using('one:/d'), '');
+  const { checkPlan } = Client.prototype;
+  const spy = vi.spyOn(Client.prototype, 'checkPlan').mockImplementation(async function (this: Client, plan) {
+    const { left: _, ...known } = await checkPlan.call(this, plan);
+    return known;
+  });
+  onTestFinished(() => spy.mockRestore());
+  app.write(second);
+  expect(await app.deploy()).toMatchObject(says(code, code === 0 ? /^/ : /no answer from the leader/));
+  expect(await app.deploy('--leave-volume app_one app')).toMatchObject({ code: 0 });
 });

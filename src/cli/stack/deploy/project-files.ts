@@ -9,6 +9,7 @@ import type { TarEntry } from '../../../lib/tar.ts';
 import { blockBytes, padding, tarHeader, toByteString } from '../../../lib/tar.ts';
 import { codeOf } from '../../../lib/user-file.ts';
 import { packedBytesMax, packedRoot } from '../../../model/services/packed-files.ts';
+import { placeholders } from '../../../model/volumes/bind.ts';
 import type { LoadedStack } from '../../../stack/index.ts';
 import type { LeftBehind } from '../../../stack/mounts/advice.ts';
 import type { Content } from '../../../stack/mounts/choose.ts';
@@ -18,11 +19,6 @@ import { isWindowsScript } from '../../../stack/windows-scripts.ts';
 import type { World } from '../../context.ts';
 import { checkoutOf, gitFiles } from '../build/git.ts';
 
-/**
- * Files that do not count as content: they keep an empty folder in git, or a file manager leaves
- * them.
- */
-const placeholders = ['.gitkeep', '.keep', '.gitignore', '.DS_Store'];
 /** The most entries that an upload can have, since each entry takes a block of the archive. */
 const entriesMax = packedBytesMax / blockBytes;
 

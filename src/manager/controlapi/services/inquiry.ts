@@ -1,0 +1,83 @@
+/** Asks the nodes about files on behalf of a transaction, which cannot wait for them itself. */
+
+import { deadline } from '../../../lib/clock.ts';
+import type { NodeReply, VolumeQuestion } from '../../../model/messages/node-request.ts';
+import type { ClusterView } from '../../../model/view.ts';
+import { limitView, readLimit, seesVolume } from '../../../tasks/access/view.ts';
+import type { Sight } from '../../../volumes/left-files.ts';
+import type { Transaction } from '../../store/port.ts';
+import type { ControlApiOptions } from '../context.ts';
+
+/** The most questions of one request. A node that is not asked counts as silent. */
+export const questionsMax = 2_000;
+/** Leaves a write the time for its entry, within the ten seconds of a call between managers. */
+const answersLimitMs = 6_000;
+
+/** One round of questions. A first look notes them, and a look after `ask` has the answers. */
+export class Inquiry {
+  readonly #options: ControlApiOptions;
+  readonly #limitedTo: string | undefined;
+  readonly #questions = new Map<string, readonly [nodeId: string, question: VolumeQuestion]>();
+  readonly #replies = new Map<string, NodeReply | undefined>();
+  #hasAsked = false;
+
+  constructor(options: ControlApiOptions, limitedTo: string | undefined) {
+    this.#options = options;
+    this.#limitedTo = limitedTo;
+  }
+
+  /** Whether a look has lacked an answer that `ask` can bring. */
+  get isOpen(): boolean {
+    return !this.#hasAsked && this.#questions.size > 0;
+  }
+
+  /** Returns what the caller may know of `whole`. A limited access sees only its own stacks. */
+  see(whole: ClusterView): Sight {
+    const id = this.#limitedTo;
+    return {
+      view: id === undefined ? whole : limitView(whole, id),
+      seesVolume: (name) => id === undefined || seesVolume(whole, readLimit(whole, id), name),
+      look: (nodeId, question) => {
+        const key = JSON.stringify([nodeId, question]);
+        if (this.#questions.size < questionsMax) this.#questions.set(key, [nodeId, question]);
+        return this.#replies.get(key);
+      },
+    };
+  }
+
+  /** Errors: `exhausted`. */
+  async ask(): Promise<void> {
+    const { ask, clock } = this.#options;
+    this.#hasAsked = true;
+    const all = Promise.all(
+      Array.from(this.#questions, async ([key, question]) => this.#replies.set(key, await ask?.(...question))),
+    );
+    const late = new Error('late');
+    await (clock ? deadline(clock, answersLimitMs, all, () => late) : all).catch((error: unknown) => {
+      if (error !== late) throw error;
+    });
+  }
+
+  /**
+   * Runs a transaction whose `build` calls `awaitAnswers` after its last look. If that abandons it,
+   * this asks the nodes and runs it again. So a spec that fails its checks asks no node, and the
+   * verdict is about the state that is written to.
+   */
+  async transact<T>(build: (tx: Transaction) => T): Promise<T> {
+    const { store } = this.#options;
+    try {
+      return await store.transact(build);
+    } catch (error) {
+      if (!(error instanceof Unanswered)) throw error;
+    }
+    await this.ask();
+    return store.transact(build);
+  }
+
+  /** Abandons the transaction of `transact` while the inquiry is open. */
+  awaitAnswers(): void {
+    if (this.isOpen) throw new Unanswered();
+  }
+}
+
+class Unanswered extends Error {}
