@@ -1,6 +1,6 @@
 /**
- * Refuses a volume that binds a relative `device`. Compose resolves such a path against the project.
- * A node would mount whatever has that name in its daemon's working folder. Pure.
+ * Refuses a volume that binds a relative `device`. Compose resolves such a path against the
+ * project. A node would mount whatever has that name in its daemon's working folder. Pure.
  */
 
 import { posix } from 'node:path';

@@ -69,16 +69,17 @@ describe('the printed way on', () => {
     );
   });
 
-  test('comes for all volumes in one round', async () => {
+  test('comes for all services and volumes in one round', async () => {
     const { send, deploy } = await make();
     const services = {
       web: { image: 'web', volumes: ['up:/up', 'more:/more'], scale: 2 },
+      mail: { image: 'mail', volumes: ['mail:/mail'], scale: 2 },
     };
-    const { stderr } = await send(services);
+    const { stderr } = await send(services, { mail: {} });
     expect(stderr).toMatch(/app_web .* volumes "app_(up|more)" and "app_(up|more)"/);
     for (const [, key, line] of stderr.matchAll(/deploy.labels of (\w+).*\n(.*)/g))
       services[key].deploy = { labels: parse(line) };
-    await deploy(services);
+    await deploy(services, { mail: {} });
   });
 
   test.each([0, 1, 2])('number %i works for service create', async (choice) => {

@@ -20,7 +20,7 @@ export function listStartedPrograms(entrypoint: readonly string[], command: read
   const programs = [...entrypoint, ...command]
     .join(' ')
     .split(/[;&|\n]+/)
-    // Only the first word is passed to the entry point. A later option continues the line before it.
+    // A later line that begins with an option only continues the line before it.
     .filter((line, at) => at === 0 || !/^[\s'"]*-/.test(line))
     .flatMap((line) => findProgram(line.split(/[\s'"]+/).filter(Boolean)) ?? []);
   return passed ? [...programs, passed] : programs;

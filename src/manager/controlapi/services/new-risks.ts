@@ -13,7 +13,7 @@ import { judgeSplit } from '../../../volumes/split.ts';
  */
 export type WriteKind = 'change' | 'return';
 
-/** Neither answer to a split is right for a database's replicas, so they only hear of their servers. */
+/** Neither answer to a split is right for a database, so the refusal of its servers wins. */
 const judgeReplicas: Judge = (write) => judgeSecondServer(write) ?? judgeSplit(write);
 
 const judges: Readonly<Record<WriteKind, readonly Judge[]>> = {
