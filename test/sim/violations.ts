@@ -9,6 +9,7 @@ export const invariants = {
   lingers: 'a container stays on files that were given up',
   empties: 'a container starts on an empty folder, although its service has written files',
   forgets: "a task does not find its service's last write, or finds another stack's",
+  covers: "an image's new VOLUME hides its service's last write",
   freezes: "a task runs on another image's files in an anonymous volume",
   blocks: 'a command is refused that has to pass',
   hides: 'a command that fails has changed files, and does not say so',

@@ -4,7 +4,7 @@ import type { AssignedTask } from '../../../../src/model/messages/assignment.ts'
 import { formatFiles, parseFiles } from '../../../../src/worker/executor/memory-files.ts';
 import type { AgentHost } from '../../agent-host.ts';
 import type { World } from '../../world.ts';
-import { codeFiles, listFiles, type Release } from './applications.ts';
+import { codeFiles, listFiles, postgresFolder, type Release } from './applications.ts';
 
 /** Where a file of a container lies. */
 export interface Place {
@@ -44,6 +44,19 @@ export class Container {
 
   get name(): string {
     return `${this.task.serviceName}.${this.task.slot} (${this.task.id.slice(0, 6)} on ${this.host.name})`;
+  }
+
+  /** PostgreSQL 18 makes no new database in its own folder beside a mount at the earlier one. */
+  get refusesToStart(): boolean {
+    const { image, pgData } = this.release;
+    if (image !== 'postgres:18' || pgData !== undefined || this.read(this.places[0]) !== '') return false;
+    return this.#locate(postgresFolder).target === postgresFolder;
+  }
+
+  /** Whether `place` is in a `VOLUME` of the image that hides a part of the mount with `earlier`. */
+  covers(place: Place, earlier: Place): boolean {
+    const isOfImage = place.kind === 'anonymous' && !this.release.mounts.some(({ target }) => target === place.target);
+    return isOfImage && this.#locate(posix.dirname(place.target)).source === earlier.source;
   }
 
   read(place: Place): string {

@@ -22,6 +22,7 @@ export interface Debt {
 
 /** A release has become that of the service. */
 export interface Change {
+  readonly serviceId: string;
   readonly release: Release;
   /** The volumes and paths that its commands have named. */
   readonly leaves: ReadonlySet<string>;

@@ -35,6 +35,8 @@ class Story {
   file: StackFile | undefined;
   /** The last number of replicas above zero. */
   size = 1;
+  /** Until then the service has had several replicas, or `x-sticky: false`. */
+  disposableUntil = -never;
 }
 
 export class Tokens {
@@ -113,8 +115,9 @@ export class Tokens {
       (place) => `${place.source || 'scratch'}/${place.path}=${container.read(place).split(' ').at(-2) ?? ''}`,
     );
     this.#world.trace(`${container.name} starts ${release.image} on ${found.join(' and ')}`);
-    this.#checkStrangers(container);
     this.#prefixes.add(`${task.id}-`);
+    if (container.refusesToStart) return void this.#world.clock.timer(200, () => host.executor.exit(task.id, 1));
+    this.#checkStrangers(container);
     this.#running.add(container);
     this.#adopt(container);
     const writeLater = () =>
@@ -150,7 +153,7 @@ export class Tokens {
     return this.#sent.get(Number(Env.find((one) => one.startsWith(`${numberVariable}=`))?.split('=')[1]));
   }
 
-  #noteSpec({ spec }: Service, before: Service | undefined): void {
+  #noteSpec({ id: serviceId, spec }: Service, before: Service | undefined): void {
     const { file, leaves, at: sentAt } = this.#getSent(spec.TaskTemplate);
     const story = this.#getStory(file.stack);
     const left = before && this.#getSent(before.spec.TaskTemplate).file;
@@ -158,12 +161,16 @@ export class Tokens {
       const mayReturn = this.expectsRollback || left?.release.onFailure === 'rollback';
       const isReturn = mayReturn && story.changes.some(({ release }) => release === file.release);
       const kind = before === undefined ? 'creation' : isReturn ? 'rollback' : 'update';
-      story.changes.push({ release: file.release, leaves, sentAt, kind });
+      story.changes.push({ serviceId, release: file.release, leaves, sentAt, kind });
     } else if (file.release !== story.file.release) return; // a renamed service that is yet to be removed
     const replicas = spec.Mode.Replicated.Replicas;
     story.file = { ...file, replicas, isSticky: spec.Labels[stickyLabel] !== 'false' };
     story.size = replicas || (before === undefined ? 1 : story.size);
-    if (story.file.isSticky && story.size === 1) return;
+    if (story.file.isSticky && story.size === 1) {
+      story.disposableUntil = Math.min(story.disposableUntil, this.#now);
+      return;
+    }
+    story.disposableUntil = never;
     story.debts.clear();
     story.heirs = [];
   }
@@ -196,7 +203,9 @@ export class Tokens {
   /** Once the container is the only replica, it has to have the tokens, and its own count. */
   #adopt(container: Container): void {
     const story = this.#getStory(container.task.serviceLabels[stackLabel]);
-    if (!story.file.isSticky || story.size > 1 || story.heirs.includes(container)) return;
+    // The command that ends a declaration may also replace the containers for which it held.
+    const isDisposable = container.startedAt < story.disposableUntil && this.#now < story.disposableUntil + reportMs;
+    if (isDisposable || story.heirs.includes(container)) return;
     if (story.heirs.at(-1)?.startedAt > container.startedAt || !this.#isOnlyReplica(container)) return;
     story.heirs.push(container);
     for (const [at, debt] of story.debts) {
@@ -235,13 +244,14 @@ export class Tokens {
     const { token, holder } = debt;
     const found = container.read(place);
     if (found.includes(token)) return true;
-    const end = changes.findLastIndex(({ release }) => release === container.release);
-    const own = changes.findLastIndex(({ release }, at) => release === holder.release && at <= end);
-    // A service that is created again has its release twice.
-    const isAnew = own === end && holder.task.serviceId !== container.task.serviceId;
-    const excuse = this.#findMishap(debt) ?? findExcuse(debt, changes.slice(isAnew ? own : own + 1, end + 1), place);
+    const isOf = ({ task, release }: Container, one: Change) =>
+      one.serviceId === task.serviceId && one.release === release;
+    const end = changes.findLastIndex((one) => isOf(container, one));
+    const own = changes.findLastIndex((one, at) => isOf(holder, one) && at <= end);
+    const excuse = this.#findMishap(debt) ?? findExcuse(debt, changes.slice(own + 1, end + 1), place);
     const text = `${container.name} lacks ${token}of ${holder.name} in ${debt.place.source}`;
-    if (excuse === undefined) this.#world.violate({ invariant: 'forgets', text });
+    if (excuse === undefined)
+      this.#world.violate({ invariant: container.covers(place, debt.place) ? 'covers' : 'forgets', text });
     else this.#world.trace(`${text}: ${excuse}`);
     return false;
   }
