@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { parse } from 'yaml';
 import { keepPortExtensions } from '../../src/api/services/other-clients.ts';
 import { TestApi } from '../../src/api/testing/fake-node.ts';
 import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
@@ -48,10 +49,10 @@ async function makeCluster(path = '') {
   };
   const deployWith =
     (run: typeof docker) =>
-    (a: object, networks = {}, secrets = {}) => {
+    (a: object, networks = {}, secrets = {}, volumes = {}) => {
       writeFileSync(
         join(cwd, 'app.yml'),
-        JSON.stringify({ version: '3.8', networks, secrets, services: { a: { image: 'x', ...a } } }),
+        JSON.stringify({ version: '3.8', networks, secrets, volumes, services: { a: { image: 'x', ...a } } }),
       );
       return run(`stack deploy ${run === ours ? '-d ' : ''}--resolve-image never -c ${cwd}/app.yml app`);
     };
@@ -111,6 +112,7 @@ const ofSite = {
   stopsBefore: 'app_c',
   routes: 'a.test:81,tls=off',
   sticky: 'false',
+  oneNode: 'true',
   database: 'false',
   rebalance: 'false',
   exclusive: 'true',
@@ -132,11 +134,27 @@ const ofJob = {
 };
 
 test('these tests have a value for each of our labels', () => {
-  expect(Object.keys({ ...ofSite, ...ofJob }).sort()).toEqual(Object.keys(ownLabels).sort());
+  // The consent to leave a volume is not meant to last.
+  expect([...Object.keys({ ...ofSite, ...ofJob }), 'leaveVolume'].sort()).toEqual(Object.keys(ownLabels).sort());
 });
 
 describe.for(clients)('$name', ({ path }) => {
   const withDocker = test.skipIf(path === undefined);
+
+  withDocker.each([0, 1, 2])('can take way %i out of the refusal of replicas on an external volume', async (way) => {
+    const { docker, deployWithDocker, read } = await makeCluster(path);
+    await docker('volume create ext');
+    const send = ({ name = 'ext', ...labels }) =>
+      deployWithDocker(
+        { volumes: ['data:/d'], deploy: { replicas: 2, labels } },
+        {},
+        {},
+        { data: { external: true, name } },
+      );
+    const refusal = await send({}).then(() => expect.fail('not refused'), String);
+    await send(parse(refusal.match(/^ {4}.*/gm)[way]));
+    expect(read().spec.Mode.Replicated.Replicas).toBe(2);
+  });
 
   withDocker.each([
     ['site', ofSite, { resources: { limits: { cpus: '1' } } }],
