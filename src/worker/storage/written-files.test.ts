@@ -45,11 +45,21 @@ test.each<[string, string[], (volume: Volume) => unknown, object]>([
   ['a copy with its old time', [], ({ make }) => utimesSync(make('copy'), 1, 1), written],
   ["a file beside the image's", ['z/a'], ({ make }) => make('b'), mixed],
   ["a file beside Git's placeholders", ['.keep', 'a/.gitkeep', 'b/.gitignore'], ({ make }) => make('db'), written],
+  ["a file beside the image's modules", ['node_modules/a/index.js'], ({ make }) => make('db'), mixed],
+  ["a file beside the image's cache", ['var/cache/routes'], ({ make }) => make('db'), mixed],
+  ['a file beside a new cache', [], ({ make }) => [make('db'), make('cache/page')], written],
+  ["a cache amid the image's modules", ['node_modules/a'], ({ make }) => make('node_modules/.cache/b'), {}],
   ["a write to the image's file", ['a'], ({ folder }) => appendFileSync(join(folder, 'a'), 'row'), mixed],
 ])('what %s counts as', async (_, files, act, expected) => {
   const volume = await fill(...files);
   act(volume);
   expect(await new WriteFinder(new VirtualClock()).find(volume.search, false)).toEqual(expected);
+});
+
+test('a volume that cannot be read counts as written, since deleting it would be a guess', async () => {
+  const { folder, search } = await fill();
+  const unreadable = { ...search, folder: join(folder, 'gone') };
+  expect(await new WriteFinder(new VirtualClock()).find(unreadable, false)).toEqual(written);
 });
 
 test("a database's folder of logs counts", async () => {

@@ -63,28 +63,38 @@ async function findWrites(search: WriteSearch): Promise<Writes> {
   const { folder, filledAt } = search;
   let [isWritten, hasImageFiles] = [false, false];
   try {
-    for await (const path of listFiles(search)) {
-      const { birthtimeMs, ctimeMs, mtimeMs } = await lstat(posix.join(folder, path));
-      const isNew = (birthtimeMs || ctimeMs) > filledAt;
-      isWritten ||= isNew || Math.min(mtimeMs, ctimeMs) > filledAt;
+    for await (const path of listFiles(search, () => isWritten)) {
+      const stats = await lstat(posix.join(folder, path)).catch(() => undefined);
+      // A file that has gone since it was listed shows that the container writes.
+      const isNew = stats === undefined || (stats.birthtimeMs || stats.ctimeMs) > filledAt;
+      isWritten ||= isNew || Math.min(stats.mtimeMs, stats.ctimeMs) > filledAt;
       hasImageFiles ||= !isNew && !placeholder.test(path);
       if (isWritten && hasImageFiles) break;
     }
   } catch {
-    isWritten = true; // files come and go, or cannot all be read
+    isWritten = true; // folders come and go, or cannot all be read
   }
   return isWritten ? { isWritten: true, ...(hasImageFiles && { hasImageFiles: true }) } : {};
 }
 
-async function* listFiles({ folder, mountPoints, isDatabase }: WriteSearch): AsyncIterable<string> {
-  const waiting = [''];
+/**
+ * Lists the volume's files. Those of caches and logs come last, and only if `isWritten` by then. A
+ * write there is no data, but a kept volume would freeze an image's `node_modules` like its code.
+ */
+async function* listFiles(search: WriteSearch, isWritten: () => boolean): AsyncIterable<string> {
+  const { folder, mountPoints, isDatabase } = search;
+  const [ordinary, disposable]: [string[], string[]] = [[''], []];
   let count = 0;
-  for (const parent of waiting)
-    for await (const entry of await opendir(posix.join(folder, parent))) {
-      if (++count > entriesMax) throw new Error('too many files');
-      const path = posix.join(parent, entry.name);
-      if (mountPoints.includes(path)) continue;
-      if (entry.isFile() || entry.isSymbolicLink()) yield path;
-      else if (entry.isDirectory() && (isDatabase || !disposableFolder.test(entry.name))) waiting.push(path);
-    }
+  for (const waiting of [ordinary, disposable]) {
+    if (waiting === disposable && !isWritten()) return;
+    for (const parent of waiting)
+      for await (const entry of await opendir(posix.join(folder, parent))) {
+        if (++count > entriesMax) throw new Error('too many files');
+        const path = posix.join(parent, entry.name);
+        if (mountPoints.includes(path)) continue;
+        if (entry.isFile() || entry.isSymbolicLink()) yield path;
+        else if (entry.isDirectory())
+          (!isDatabase && disposableFolder.test(entry.name) ? disposable : waiting).push(path);
+      }
+  }
 }
