@@ -143,7 +143,7 @@ async function serviceAction(client: Client, request: Request): Promise<Action> 
     to: spec,
     rollback: back !== undefined,
     showValues: request.showValues,
-    keepsVolume: Boolean(service.TsCluster?.KeptVolumes?.length),
+    keepsVolume: service.TsCluster?.KeepsVolumes === true,
     wait: service.ServiceStatus?.Held?.Message,
   };
   const { effects, warnings } = describeUpdate(Forecast, { ...update, networks: await networkNames(client) });

@@ -13,6 +13,8 @@ import { ownLabels } from '../model/services/labels.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { spreadLevels, spreadValue } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
+import { listDataVolumes, listDeclaredVolumes } from '../model/volumes/anonymous-mounts.ts';
+import { isDataMount, isHostResource } from '../model/volumes/data.ts';
 import { safeUpdateConfig } from '../model/volumes/data-folders.ts';
 import { leavingSince } from '../tasks/leave.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
@@ -48,9 +50,15 @@ export function whyStays(view: ClusterView, service: Service): string | undefine
 function whyPinned(view: ClusterView, task: Task, { Labels, UpdateConfig }: ServiceSpec): string | undefined {
   if (task.spec.Networks?.some(({ Target }) => (view.get('network', Target)?.spec.Name ?? Target) === 'host'))
     return 'it uses the ports of its host';
-  const written = (task.spec.ContainerSpec.Mounts ?? []).filter(({ Type, ReadOnly }) => Type !== 'tmpfs' && !ReadOnly);
-  const isLocal = written.some(({ Type, Source }) => Type !== 'volume' || !Source || Source.includes('.Node'));
-  if (isLocal || listLocalVolumes(view, task).length > 0 || task.status.container?.anonymousVolumes !== undefined)
+  const { ContainerSpec: container } = task.spec;
+  const { Mounts = [] } = container;
+  if (Mounts.some(isHostResource)) return 'it uses devices or sockets of its host';
+  const written = Mounts.filter(isDataMount);
+  const isLocal = written.some(({ Type, Source = '' }) => Type !== 'volume' || Source.includes('.Node'));
+  // Even replicas that keep no anonymous volume need not lose their files for a better spread.
+  const anonymous = task.status.container?.anonymousVolumes ?? listDeclaredVolumes(container);
+  const mayLose = listDataVolumes({ container, labels: Labels }, anonymous).length > 0;
+  if (isLocal || mayLose || listLocalVolumes(view, task).length > 0)
     return 'its data is stored on the nodes where it runs';
   const { order } = safeUpdateConfig({ Labels, TaskTemplate: task.spec }, UpdateConfig);
   const mayOverlap = written.length === 0 || order === 'start-first';

@@ -8,7 +8,7 @@ import { inheritsStartFirst, readRollbackConfig } from '../model/releases/update
 import { listRoutedPorts } from '../model/routes/routing.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import type { ClusterView } from '../model/view.ts';
-import { listMountedVolumes } from '../model/volumes/kept.ts';
+import { keepsVolumes } from '../model/volumes/kept.ts';
 import { isServingOn } from '../tasks/serving.ts';
 import { forecast } from './forecast.ts';
 
@@ -28,7 +28,7 @@ export function chooseRollbackOrder(
   spec: ServiceSpec,
   now: number,
 ): RollbackOrder {
-  if (listMountedVolumes({ ...service, spec }).length > 0) return {};
+  if (keepsVolumes({ ...service, spec })) return {};
   const inherits = inheritsStartFirst(service.spec, spec);
   const isSite = [service.spec, spec].every((one) => listRoutedPorts(one).length > 0);
   if (!inherits && (!isSite || mustRunAlone(spec))) return {};

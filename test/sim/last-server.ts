@@ -3,6 +3,7 @@
  * user's order or settings, or the task's data or host port, demand it. The hosts say who listens.
  */
 
+import { replicasOf } from '../../src/model/defaults.ts';
 import type { Service, Task } from '../../src/model/objects.ts';
 import { listRoutedPorts } from '../../src/model/routes/routing.ts';
 import { ownLabels } from '../../src/model/services/labels.ts';
@@ -50,7 +51,9 @@ function isDemanded(task: Task, service: Service, view: ClusterView): boolean {
 function mustLeaveFirst(task: Task, next: Task | undefined, { spec }: Service, view: ClusterView): boolean {
   if (task.leave.reason === 'volume' || ownsVolume(view, spec) || dataFolderOf(spec)) return true;
   const writes = task.spec.ContainerSpec.Mounts?.some(({ ReadOnly }) => !ReadOnly);
-  if (writes && spec.UpdateConfig?.Order !== 'start-first') return true;
+  // An only replica may write to an image's volume as it stops, and keeps those files.
+  const mayKeep = task.status.container?.anonymousVolumes && spec.Mode.Replicated && replicasOf(spec) === 1;
+  if ((writes || mayKeep) && spec.UpdateConfig?.Order !== 'start-first') return true;
   // The user wants the node empty, also if the task can run nowhere else.
   if (!next?.nodeId || view.get('node', task.nodeId).status.state === 'down') return true;
   // A bad release is no reason: the old one could have moved.

@@ -51,7 +51,8 @@ export class Scene extends BackupRun {
   }
 
   #endContainers(): void {
-    for (const { executor } of this.world.agents)
+    const hasStore = this.world.managers.some(({ process }) => process !== undefined);
+    for (const { executor } of hasStore ? this.world.agents : [])
       for (const id of executor.running()) {
         const image = this.view.get('task', id)?.spec.ContainerSpec.Image;
         const code = this.exits.get(image?.replace(':latest', ''));

@@ -37,6 +37,7 @@ import { hostnameOf } from '../../tasks/name.ts';
 import { isWanted } from '../../tasks/task.ts';
 import { findPresentCopy, findUsableCopy } from '../../volumes/backups.ts';
 import { warnOfCutOffTasks } from '../../volumes/given-up.ts';
+import { warnOfUnmountedVolume } from '../../volumes/kept-changes.ts';
 import { findReported } from '../../volumes/moves.ts';
 import { listBlockingOperations, listLocks, refuseDuring } from '../../volumes/operations.ts';
 import type { Transaction } from '../store/port.ts';
@@ -242,9 +243,10 @@ export class VolumeRestore {
     adoptRestored(tx, this.#saved, target);
     endLock(tx, this.#lock.id);
     const { kept } = this.#saved;
+    if (kept !== undefined) restoreKeptVolume(tx, volume, kept);
     return [
       ...(givenUp === undefined ? [] : warnOfCutOffTasks(tx, [givenUp])),
-      ...(kept === undefined ? [] : restoreKeptVolume(tx, volume, kept)),
+      ...(kept === undefined ? [] : warnOfUnmountedVolume(tx, volume, kept)),
     ];
   }
 

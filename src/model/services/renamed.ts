@@ -2,6 +2,7 @@
 
 import type { Mount, ServiceSpec } from '../spec.ts';
 import { shownImageName } from '../values/image-reference.ts';
+import { isDataMount } from '../volumes/data.ts';
 import { stackLabel } from './labels.ts';
 
 export function hasSameImage(one: ServiceSpec, other: ServiceSpec): boolean {
@@ -21,8 +22,7 @@ export function findCommonVolume(one: ServiceSpec, other: ServiceSpec): string |
 
 function writtenBy({ TaskTemplate }: ServiceSpec): readonly Mount[] {
   return (TaskTemplate.ContainerSpec.Mounts ?? []).filter(
-    ({ Type, Source, ReadOnly }) =>
-      Type === 'volume' && Source && !ReadOnly && !/\.Service\.|\.Task\.(ID|Name)/.test(Source),
+    (mount) => mount.Type === 'volume' && isDataMount(mount) && !mount.Source?.includes('.Service.'),
   );
 }
 

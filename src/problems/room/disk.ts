@@ -99,7 +99,9 @@ function isNeeded(view: ClusterView, copy: VolumeCopy): boolean {
   return (
     listConsumers(view, copy).length > 0 ||
     [...view.servicesUsingVolume(volume)].length > 0 ||
-    [...view.list('service')].some(({ keptVolumes }) => keptVolumes?.some(({ name }) => name === volume)) ||
+    [...view.list('service')].some(({ keptVolumes }) =>
+      keptVolumes?.some(({ name, former }) => [name, former?.name].includes(volume)),
+    ) ||
     [...view.tasksOfNode(node.id)].some(hasIt)
   );
 }

@@ -51,7 +51,7 @@ export function leaderNotices({ services }: StackPlan, { checked, operations }: 
     const before = operations.filter((one) => one.kind === 'service').find(({ name }) => name === spec.Name)?.existing;
     const isSite = before !== undefined && [before.Spec, spec].every((one) => listRoutedPorts(one).length > 0);
     const gaps =
-      isSite && !before.TsCluster?.KeptVolumes?.length
+      isSite && !before.TsCluster?.KeepsVolumes
         ? results.slice(-1).flatMap(({ forecast }) => warnOfInterruption(spec, forecast))
         : [];
     return [...warnings, ...gaps, ...unplaced].map((one) => ({ ...one, services: [key], subject: spec.Name }));

@@ -3,10 +3,12 @@
  * not keep a slot down whose old task has ended meanwhile. But old code must not meet data that new
  * code has changed, so in any doubt the slot waits for a rollback. Pure.
  */
+
 import type { Service, Task } from '../../../model/objects.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import type { ClusterView } from '../../../model/view.ts';
+import { isDataMount } from '../../../model/volumes/data.ts';
 import { migrationsOf } from '../../../tasks/releases/migration.ts';
 import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
 import { slotOf } from '../../../tasks/slot.ts';
@@ -73,10 +75,10 @@ export function supersedes(task: Task, old: Task): boolean {
   );
 }
 
-/** Lists the volumes and host paths that `writer` can change, and `user` mounts. */
+/** Lists the volumes and host paths that are data of `writer`, and that `user` mounts. */
 function listSharedSources(writer: TaskSpec, user: TaskSpec): readonly string[] {
   const used = (user.ContainerSpec.Mounts ?? []).flatMap(({ Source }) => Source || []);
   return (writer.ContainerSpec.Mounts ?? [])
-    .flatMap(({ Source, ReadOnly }) => (ReadOnly !== true && Source) || [])
+    .flatMap((mount) => (isDataMount(mount) && mount.Source) || [])
     .filter((source) => used.some((other) => `${source}/`.startsWith(`${other}/`) || other.startsWith(`${source}/`)));
 }
