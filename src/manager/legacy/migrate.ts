@@ -4,10 +4,11 @@ import { listManagersBehind } from '../../model/kinds.ts';
 import { forLastRelease } from '../../model/last-release.ts';
 import type { Store } from '../store/port.ts';
 import { deriveClaims } from './claims.ts';
+import { convertKeptVolumes } from './kept-volumes.ts';
 import { convertObjects } from './objects.ts';
 
 /** The list only grows at its end, since clusters store how many of its steps they have had. */
-const migrations: readonly ((store: Store) => Promise<void>)[] = [convertObjects, deriveClaims];
+const migrations: readonly ((store: Store) => Promise<void>)[] = [convertObjects, deriveClaims, convertKeptVolumes];
 
 /** The `convertedUpTo` of a cluster that needs no migration. */
 export const migrationCount = migrations.length;
