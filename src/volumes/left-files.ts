@@ -8,14 +8,13 @@ import type { Node } from '../model/objects.ts';
 import { stackLabel } from '../model/services/labels.ts';
 import type { Mount } from '../model/spec.ts';
 import type { ClusterView } from '../model/view.ts';
-import { formatCopyCommand } from '../model/volumes/copy-advice.ts';
 import { isDataMount } from '../model/volumes/data.ts';
 import { findMountOver, isWithin } from '../model/volumes/database-servers.ts';
 import { importUser, isNamedVolume, type VolumeFacts } from '../model/volumes/volume.ts';
 import { imaginedTask } from '../tasks/hypothetical-task.ts';
 import { hostnameOf } from '../tasks/name.ts';
 import { isGlobal } from '../tasks/slot.ts';
-import { expandSource, findStoredHome } from '../tasks/volumes/binds.ts';
+import { expandSource, findStoredHome, listRunningTasks } from '../tasks/volumes/binds.ts';
 import { expandForService, findDefinition, isDefined, isRemote } from '../tasks/volumes/volumes.ts';
 import { getCopy, listCopies } from './claims.ts';
 import { compileSource, type LeftPlace } from './left-data.ts';
@@ -36,8 +35,6 @@ interface Site {
   /** Without templates. */
   readonly source: string;
   readonly slot: number;
-  /** Nothing says that the service has run there, so only the node's word counts. */
-  readonly isGuess?: true;
 }
 
 interface Contents {
@@ -56,7 +53,7 @@ export function findLeftFiles(sight: Sight, place: LeftPlace): LeftData | undefi
   const folder = readFolder(current, place.isCovered ? path : current.Target);
   const holders = listSites(sight, place)
     .map((site) => ({ ...site, ...readContents(sight, current, site, folder), ...inspectNext(sight, place, site) }))
-    .filter(({ hasFiles, isGuess, isFilled }) => (hasFiles ?? isGuess !== true) && !isFilled);
+    .filter(({ hasFiles, isFilled }) => hasFiles !== false && !isFilled);
   const [first] = holders;
   if (first === undefined) return undefined;
   const isSilent = holders.every(({ hasFiles }) => hasFiles === undefined);
@@ -115,7 +112,7 @@ function listSites({ view, seesVolume }: Sight, { former, current, slot }: LeftP
   if (sites.length > 0 || isLocalMount(view, current))
     return [...new Map(sites.map((site) => [`${site.node.id} ${site.source}`, site])).values()];
   // No task is left, as after scaling to none, and nodes report neither binds nor shares.
-  return nodes.filter(isReady).map((node) => ({ ...locate(node, Source, former, ownSlot), isGuess: true }));
+  return nodes.filter(isReady).map((node) => locate(node, Source, former, ownSlot));
 }
 
 /** Says what a source with templates means for one slot of the service on a node. */
@@ -140,7 +137,7 @@ function readFolder({ Target, VolumeOptions }: Mount, path: string): string {
 
 function readContents({ view, look }: Sight, { Type }: Mount, { node, source }: Site, folder: string): Contents {
   // A subpath may have templates too. The whole source then answers for it.
-  const part = folder === '' || folder.includes('{{') ? {} : { folder };
+  const part = { folder: folder.includes('{{') ? '' : folder };
   if (Type === 'bind') return { hasFiles: look(node.id, { kind: 'findFiles', path: source, ...part })?.hasFiles };
   const { claim, reported } = getCopy(view, node, source);
   if (claim?.state === 'missing') return { hasFiles: false };
@@ -176,20 +173,23 @@ function inspectNext(sight: Sight, place: LeftPlace, site: Site): NextPlace {
   const exists = copies.some(({ facts }) => facts !== undefined);
   // A copy must bring the files to the same path, and may replace no others.
   const isFree = copies.every(({ hasFiles }) => hasFiles === false) && (!exists || folder === '');
-  const oldFolder = current.Target === unknownPath ? '' : readFolder(current, path);
-  if (!isFree || movedFrom !== undefined || oldFolder !== folder || !isLocalMount(sight.view, next)) return {};
-  return defined({ copy: formatCopy(sight.view, current, site, { name: own.source, exists }) });
+  if (!isFree || movedFrom !== undefined || !isLocalMount(sight.view, next)) return {};
+  const flags = [`--node ${hostnameOf(site.node)}`, ...(exists ? ['--replace'] : [])];
+  const reading = formatReading(sight.view, place, site, folder);
+  if (reading === undefined) return {};
+  const where = reading.startsWith('tar ') ? `  # as root on ${hostnameOf(site.node)}` : '';
+  return { copy: `${reading} | tscluster volume import ${[...flags, own.source].join(' ')}${where}` };
 }
 
-function formatCopy(
-  view: ClusterView,
-  current: Mount,
-  { node, source }: Site,
-  { name, exists }: { readonly name: string; readonly exists: boolean },
-): string | undefined {
-  const flags = [`--node ${hostnameOf(node)}`, ...(exists ? ['--replace'] : [])];
-  if (current.Type === 'volume')
-    return isLocalMount(view, current) ? formatCopyCommand(source, name, flags) : undefined;
-  const pack = `tar --numeric-owner -C ${shellArgument(source)} -cf - .`;
-  return `${pack} | tscluster volume import ${[...flags, name].join(' ')}  # as root on ${hostnameOf(node)}`;
+/** Formats the command that prints the site's files as an archive, with the wanted ones in `folder`. */
+function formatReading(view: ClusterView, place: LeftPlace, { source }: Site, folder: string): string | undefined {
+  const { former, current, path, isCovered } = place;
+  if (isCovered) {
+    // Only a running task can give a part of its volume, since an export has all of it.
+    const isOnlyTask = listRunningTasks(view, former.id ?? '').length === 1;
+    return isOnlyTask && folder === '' ? `tscluster cp ${shellArgument(`${former.spec.Name}:${path}/.`)} -` : undefined;
+  }
+  if ((current.Target === unknownPath ? '' : readFolder(current, path)) !== folder) return undefined;
+  if (current.Type === 'bind') return `tar --numeric-owner -C ${shellArgument(source)} -cf - .`;
+  return isLocalMount(view, current) ? `tscluster volume export ${source}` : undefined;
 }

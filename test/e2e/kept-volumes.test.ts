@@ -5,6 +5,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { parse } from 'yaml';
 import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
 import { buildImage, busyboxFiles, nginxImage, pushImage } from '../fixtures/images.ts';
 import { postgresImage } from '../fixtures/postgres.ts';
@@ -209,8 +210,7 @@ describe.skipIf(lacksPostgres || !hasPreviousCommit(lastRelease))('anonymous vol
     const services = { wp: { ...six.wp, volumes: ['up:/var/www/html/up'] } };
     const { code, stderr } = await tryDeploy('six', services, { up: {} });
     expect(code).toBe(1);
-    await follow(stderr, async () => {});
-    await deploy('six', services, { up: {} });
+    await follow(stderr, () => deploy('six', services, { up: {} }));
     expect(await sh('six_wp', 'cd /var/www/html && cat note up/photo')).toBe('one\nphoto\n');
     await ok('stack rm --volumes six');
     expect(await listKept('six')).toEqual([]);
@@ -239,8 +239,9 @@ describe.skipIf(lacksPostgres || !hasPreviousCommit(lastRelease))('anonymous vol
     await sh('seed_a', 'echo " and rows" >> /app/code');
     await eventually(() => listKept('seed')).toHaveLength(1);
     const { code, stderr } = await tryDeploy('seed', { a: { image: 'app:2' } });
-    expect([code, stderr]).toEqual([1, expect.stringContaining('come from the earlier image')]);
-    await follow(stderr, () => deploy('seed', { a: { image: 'app:2', volumes: ['a-app:/app'] } }, { 'a-app': {} }));
+    expect([code, stderr]).toEqual([1, expect.stringContaining('has filled it')]);
+    const [, line, entry] = /- (\{.*?\}) {2}# .*top-level volumes: (.*)/.exec(stderr) ?? expect.fail(stderr);
+    await deploy('seed', { a: { image: 'app:2', volumes: [parse(line)] } }, parse(entry));
     expect(await sh('seed_a', 'cat /app/code')).toBe('code 1 and rows\n');
     await ok('stack rm --volumes seed');
   });

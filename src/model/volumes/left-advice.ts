@@ -21,7 +21,8 @@ export function isNamedIn(names: readonly string[], { Source = '' }: Pick<Mount,
 }
 
 /** Says what the service would find in place of its files. */
-export function describeLeft({ current, path, next, silent, movedFrom, filledBy }: LeftData): string {
+export function describeLeft(left: LeftData): string {
+  const { current, path, next, silent, movedFrom, filledBy } = left;
   const other = next?.Source === current.Source ? 'another folder of ' : '';
   const found = next === undefined ? 'no mount' : other + describeSource(next);
   const place = path === unknownPath ? 'it' : path;
@@ -30,34 +31,49 @@ export function describeLeft({ current, path, next, silent, movedFrom, filledBy 
   const files = silent === undefined ? 'has files' : `may have files (no answer from ${listed(silent)})`;
   const cause =
     filledBy === undefined ? '' : `. The image ${filledBy} has filled it, so no other image gets it by itself`;
-  return `${subject} get ${found} in place of ${describeSource(current)}, which ${files}${cause}`;
+  return `${subject} get ${found} in place of ${describeSource(current)}, which ${files}${cause}${isCovered(left) && readKeptOrigin(current) ? keptNote : ''}`;
+}
+
+const keptNote = '. To leave that volume unmounts all of it: to do without this folder alone, empty it first';
+
+/** Whether a new mount hides one folder of the source. */
+function isCovered({ current, next, movedFrom }: LeftData): boolean {
+  if (next === undefined || movedFrom !== undefined) return false;
+  return isWithin(next.Target, current.Target) && !isSamePath(next.Target, current.Target);
 }
 
 /** Says what has to go so that the files stay. Undefined: mounting them at their target is enough. */
-export function describeUndo({ current, next, movedFrom }: LeftData): string | undefined {
-  if (movedFrom !== undefined) return `undo the change of the image, variable or mount that moves the database`;
-  const isBelow = next && isWithin(next.Target, current.Target) && !isSamePath(next.Target, current.Target);
-  return isBelow ? `remove the mount at ${next.Target}` : undefined;
+export function describeUndo(left: LeftData): string | undefined {
+  if (left.movedFrom !== undefined) return 'undo the change of the image, variable or mount that moves the database';
+  return isCovered(left) ? `remove the mount at ${left.next?.Target}` : undefined;
 }
 
 /** Lists the lines that say how to take the files along. `repeat` is the step that makes the change. */
 export function listCopySteps(left: readonly LeftData[], repeat: string): readonly string[] {
-  const binds = left.filter((one) => one.next?.Type === 'bind' && one.next.Source !== one.current.Source);
-  const byHand = binds.flatMap(({ next, path, movedFrom }) =>
-    next && isSamePath(next.Target, path) && movedFrom === undefined
-      ? `# copy them to ${next.Source} on each node that has them`
-      : [],
-  );
-  const copies = [...new Set([...left.flatMap((one) => one.copies ?? []), ...byHand])];
-  if (copies.length === 0 || copies.length > copiesMax) return [];
-  const writers = new Set(left.flatMap(({ writer }) => writer ?? []));
+  const listCopies = (all: readonly LeftData[]) => [...new Set(all.flatMap((one) => one.copies ?? describeCopy(one)))];
+  // A covered folder is read from the running task.
+  const whole = left.filter((one) => !isCovered(one) && listCopies([one]).length > 0);
+  const [live, stopped] = [listCopies(left.filter(isCovered)), listCopies(whole)];
+  if (live.length + stopped.length === 0 || live.length + stopped.length > copiesMax) return [];
   const steps = [
-    ...Array.from(writers, (name) => `tscluster service stop ${name}`),
-    ...copies,
+    ...live,
+    ...new Set(whole.flatMap(({ writer }) => (writer ? `tscluster service stop ${writer}` : []))),
+    ...stopped,
     `# ${repeat}`,
-    ...new Set(left.flatMap(({ service, writer }) => (writer === service ? `tscluster service start ${service}` : []))),
+    ...new Set(
+      whole.flatMap(({ service, writer }) => (writer === service ? `tscluster service start ${service}` : [])),
+    ),
   ];
-  return ['To take them along:', ...steps.map((step) => `    ${step}`)];
+  const heading = live.length === 0 ? 'To take them along:' : 'To take them along, while nothing writes there:';
+  return [heading, ...steps.map((step) => `    ${step}`)];
+}
+
+/** Says how to fill a bind, which no command of ours does. */
+function describeCopy({ current, next, path, movedFrom }: LeftData): readonly string[] {
+  if (next?.Type !== 'bind' || next.Source === undefined || movedFrom !== undefined) return [];
+  const old = current.Type === 'bind' ? current.Source : undefined;
+  const isNested = old !== undefined && (isWithin(old, next.Source) || isWithin(next.Source, old));
+  return isSamePath(next.Target, path) && !isNested ? [`# copy them to ${next.Source} on each node that has them`] : [];
 }
 
 export function formatLeaveFlags(sources: Iterable<string>): string {
