@@ -71,7 +71,7 @@ test('a drain does not wait for a volume that its service no longer mounts', asy
   await scene.create('pg', '--mount source=old,target=/d v1');
   await scene.runs('pg');
   const [node] = scene.nodesOf('pg');
-  await scene.sh('service update --no-resolve-image --mount-rm /d --mount-add source=new,target=/d pg');
+  await scene.sh('service update --no-resolve-image --leave-volume old --mount-rm /d pg');
 
   const { code, stdout, stderr } = await scene.shell.run(`node update --availability drain --detach=false ${node}`);
 
