@@ -228,9 +228,10 @@ describe.skipIf(lacksPostgres || !hasPreviousCommit(lastRelease))('anonymous vol
     await deploy('code', stack(1), { content: {} });
     await sh('code_many.1', 'echo old > /app/compiled');
     await deploy('code', stack(2), { content: {} });
-    expect(await sh('code_wp', 'cat /var/www/html/core')).toBe('core 2');
+    // What an entry point has copied is data, as in Compose.
+    expect(await sh('code_wp', 'cat /var/www/html/core')).toBe('core 1');
     for (const name of ['code_owned', 'code_many.1']) expect(await sh(name, 'cat /app/*')).toBe('code 2');
-    expect(await listKept('code')).toEqual([]);
+    expect(await listKept('code')).toHaveLength(1);
     await ok('stack rm --volumes code');
   });
 

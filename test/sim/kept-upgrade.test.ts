@@ -83,15 +83,14 @@ test.each([
 test("a service keeps its volume in the state of a backup that 0.9.0's leader has saved", async () => {
   const { scene, deploy, write, read, storeAsBefore } = await makeUpgrade();
   await deploy(seeded);
-  await write('text');
+  const name = await write('text');
   await scene.setUpBackups();
   await storeAsBefore({ ...otherImage, ...givenUp });
   await scene.save();
   await scene.restoreCluster();
-  scene.host('m1').crash();
-  scene.host('m1').start();
-  await scene.world.pass(40_000);
-  await scene.sh('service restart app_a');
+  const [{ TsCluster }] = JSON.parse(await scene.sh('service inspect app_a'));
+  expect(TsCluster.KeptVolumes).toEqual([{ Name: name, Target: '/d' }]);
+  expect(await scene.sh('volume ls')).not.toContain('given up');
   expect(read()).toBe('text');
 });
 
