@@ -459,6 +459,16 @@ describe('storage', () => {
     expect(readdirSync(join(host.directory, 'state/volumes')).filter((name) => name.startsWith(task.id))).toEqual([]);
   });
 
+  test("an image's VOLUME hides no files of the volume above it, unless the image has files there", async () => {
+    const Volumes = { '/srv/data': {}, '/srv/code': {}, '/srv/new': {} };
+    const image = buildImage({ files: { ...busyboxFiles(), '/srv/code/app': { file: 'new\n' } }, config: { Volumes } });
+    await pushImage(`http://${host.registry}`, 'library/declaring:latest', image);
+    const Mounts = [{ Type: 'volume', Source: 'above', Target: '/srv' }];
+    await output(shell('cd /srv; mkdir data code; echo rows > data/rows; echo old > code/app', { Mounts }));
+    const script = 'cat /srv/data/rows /srv/code/app; grep -o " /srv/[a-z]* " /proc/mounts | sort';
+    expect(await output(shell(script, { Image: 'declaring', Mounts }))).toBe('rows\nnew\n /srv/code \n /srv/new \n');
+  });
+
   test('binds and memory mounts are applied; a missing bind source is named', async () => {
     const source = join(host.directory, 'bind');
     mkdirSync(source);

@@ -53,7 +53,8 @@ export class HostVolumes {
   constructor(world: World, containers: MemoryExecutor, disk?: MemoryVolumes) {
     this.#world = world;
     this.#containers = containers;
-    this.disk = disk ?? new MemoryVolumes({ clock: world.clock, description: memoryDescription });
+    const hasHostFiles = (path: string) => world.folders.hasFiles(this.disk, path);
+    this.disk = disk ?? new MemoryVolumes({ clock: world.clock, description: memoryDescription, hasHostFiles });
   }
 
   addTo(executor: Executor, process: ProcessClock): Executor {

@@ -27,6 +27,8 @@ export interface Release {
   readonly pgData?: string | undefined;
   readonly writes: 'at the start' | 'later' | 'at the stop' | 'never';
   readonly hasRoute: boolean;
+  /** No seed draws it, since it declares anonymous volumes disposable. */
+  readonly order?: 'start-first';
   readonly onFailure: 'pause' | 'rollback';
 }
 

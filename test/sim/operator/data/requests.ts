@@ -51,7 +51,11 @@ export function formatFile(file: StackFile): string {
     image: release.image,
     environment: listVariables(file),
     volumes,
-    deploy: { replicas, labels: { [tokensLabel]: '' }, update_config: { failure_action: release.onFailure } },
+    deploy: {
+      replicas,
+      labels: { [tokensLabel]: '' },
+      update_config: { failure_action: release.onFailure, order: release.order },
+    },
     ...(release.hasRoute && { 'x-routes': ['tokens.test:80,tls=off'] }),
     ...(!isSticky && { 'x-sticky': false }),
   };
