@@ -38,7 +38,9 @@ export function listLeftByRename(view: ClusterView, spec: ServiceSpec, gone: rea
     .filter(({ current }) => !isMounted(view, current, except));
 }
 
-/** Lists the removed services of the spec's stack and image. Only their kept volumes tell of them. */
+/**
+ * Lists the removed services of the spec's stack and image. Only their kept volumes tell of them.
+ */
 export function listRemovedServices(view: ClusterView, spec: ServiceSpec): readonly Former[] {
   const kept = listOrphanedVolumes(view, spec).filter(({ repository }) => repository === readRepository(spec));
   return Array.from(

@@ -181,7 +181,9 @@ function inspectNext(sight: Sight, place: LeftPlace, site: Site): NextPlace {
   return { copy: `${reading} | tscluster volume import ${[...flags, own.source].join(' ')}${where}` };
 }
 
-/** Formats the command that prints the site's files as an archive, with the wanted ones in `folder`. */
+/**
+ * Formats the command that prints the site's files as an archive, with the wanted ones in `folder`.
+ */
 function formatReading(view: ClusterView, place: LeftPlace, { source }: Site, folder: string): string | undefined {
   const { former, current, path, isCovered } = place;
   if (isCovered) {

@@ -1,6 +1,6 @@
 import type { FastifyRequest } from 'fastify';
 import { invalid } from '../../lib/errors.ts';
-import type { DeployRecords } from '../../model/messages/control.ts';
+import type { DeployRecords } from '../../model/messages/service-write.ts';
 import type { SecretChange } from '../../model/releases/deploy-record.ts';
 import { routesMax } from '../../model/routes/route.ts';
 import { list, object, string, unsigned } from '../../model/rules/types.ts';

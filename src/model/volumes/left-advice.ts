@@ -42,13 +42,17 @@ function isCovered({ current, next, movedFrom }: LeftData): boolean {
   return isWithin(next.Target, current.Target) && !isSamePath(next.Target, current.Target);
 }
 
-/** Says what has to go so that the files stay. Undefined: mounting them at their target is enough. */
+/**
+ * Says what has to go so that the files stay. Undefined: mounting them at their target is enough.
+ */
 export function describeUndo(left: LeftData): string | undefined {
   if (left.movedFrom !== undefined) return 'undo the change of the image, variable or mount that moves the database';
   return isCovered(left) ? `remove the mount at ${left.next?.Target}` : undefined;
 }
 
-/** Lists the lines that say how to take the files along. `repeat` is the step that makes the change. */
+/**
+ * Lists the lines that say how to take the files along. `repeat` is the step that makes the change.
+ */
 export function listCopySteps(left: readonly LeftData[], repeat: string): readonly string[] {
   const listCopies = (all: readonly LeftData[]) => [...new Set(all.flatMap((one) => one.copies ?? describeCopy(one)))];
   // A covered folder is read from the running task.
@@ -80,7 +84,9 @@ export function formatLeaveFlags(sources: Iterable<string>): string {
   return Array.from(sources, (source) => `--leave-volume ${shellArgument(source)}`).join(' ');
 }
 
-/** Words the refusal of one write. Our own deploy words its plan's findings with the file's lines. */
+/**
+ * Words the refusal of one write. Our own deploy words its plan's findings with the file's lines.
+ */
 export function describeRefusal(spec: ServiceSpec, left: readonly LeftData[], isNew: boolean): string {
   // A client that changes a service reads its spec first, and the API gives each a `Runtime`.
   const isFromFile = stackLabel in spec.Labels && !spec.TaskTemplate.Runtime;

@@ -15,7 +15,9 @@ import { listOrphans } from '../deploy/operations.ts';
 import { findEarlierSpecs } from './changes.ts';
 import { mountsOfSpec } from './choose.ts';
 
-/** Lists each mount of data that the deploy changes in any way, since no node says what it holds. */
+/**
+ * Lists each mount of data that the deploy changes in any way, since no node says what it holds.
+ */
 export function listChangedMounts(plan: StackPlan, present: readonly ServiceSpec[]): readonly LeftData[] {
   const cluster = { services: new Map(present.map((one) => [one.Name, one])), orphans: listOrphans(plan, present) };
   return plan.services

@@ -42,7 +42,9 @@ function adviseOnRename(view: ClusterView, spec: ServiceSpec, holder: ServiceSpe
   ].join('\n');
 }
 
-/** Lists the entries that give another stack the service's volumes whose names depend on the stack. */
+/**
+ * Lists the entries that give another stack the service's volumes whose names depend on the stack.
+ */
 function listEntries(service: Service, stack: string): readonly string[] {
   const { Name, TaskTemplate } = service.spec;
   const addLine = (name: string, target: string) =>

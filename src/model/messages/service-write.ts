@@ -1,0 +1,25 @@
+/** What a client sends beside the spec when it creates or updates a service. */
+
+import type { DeployStep } from '../services/service.ts';
+
+/** What `stack deploy` records beside the spec that it writes. */
+export interface DeployRecords {
+  readonly step?: DeployStep;
+  /** The git commit that the image was built from. */
+  readonly commit?: string;
+  /** The names of the variables that are set. */
+  readonly variables?: readonly string[];
+  /** The id of the plan's `lastKeeper`, which the creation of this service removes. */
+  readonly replaces?: string;
+  /** The volumes and node paths that this write may leave, since its plan has judged them. */
+  readonly leaves?: readonly string[];
+}
+
+export interface RegistryAuthUpdate {
+  /**
+   * New credentials. Without them the service keeps its credentials, or returns to those of its
+   * previous spec.
+   */
+  readonly registryAuth?: string;
+  readonly registryAuthFrom?: 'spec' | 'previous-spec';
+}
