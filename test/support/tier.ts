@@ -25,6 +25,7 @@ export const e2eOutsideCi = [
   'demo',
   'dashboard-screens',
   'backups-upgrade',
+  'kept-upgrade',
   'kept-volumes',
   'partial-failures',
   'many-files',
