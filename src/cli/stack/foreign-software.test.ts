@@ -79,7 +79,9 @@ describe('a tag that has moved', () => {
     ['data:/data', 'x', 'x', true],
     ['/srv/data:/data', 'x:1', 'x:1', true],
     ['data:/data:ro', 'x', 'x', false],
-    ['/data', 'x', 'x', false],
+    ['/data', 'x', 'x', true],
+    ['/app/node_modules', 'x', 'x', false],
+    ['/var/log/app:/out', 'x', 'x', false],
     ['/etc/localtime:/etc/localtime', 'x', 'x', false],
     ['/run/app.sock:/app.sock', 'x', 'x', false],
     ['data:/data', 'x:1', 'x:2', false],
@@ -98,7 +100,7 @@ describe('a tag that has moved', () => {
       (Image) => ({
         Name: 'web',
         Labels: { 'com.docker.stack.image': 'x' },
-        TaskTemplate: { ContainerSpec: { Image, Mounts: [{ Source: 'data' }] } },
+        TaskTemplate: { ContainerSpec: { Image, Mounts: [{ Type: 'volume', Source: 'data', Target: '/data' }] } },
       }),
     );
     const operations = [{ kind: 'service', spec, existing: { Spec: before } }];

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import type { Task } from '../../../model/objects.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import { obedient, rests, type World, worldOf } from '../testing/world.ts';
+import { supersedes } from './fallback.ts';
 
 const imageOf = (task: Task) => task.spec.ContainerSpec.Image;
 const release = (Image: string, Source = 'data') => ({
@@ -98,4 +99,21 @@ test.each([
   world.agent = (task) => (imageOf(task) === 'missing' && task.slot === 2 ? undefined : obedient(task));
   await world.spec('db', release('missing', volume));
   expect(await failPull(world)).toEqual(images);
+});
+
+test.each([
+  ['/srv/uploads', true],
+  ['/etc/localtime', false],
+  ['/var/log/web', false],
+])('later code in another slot that binds %s supersedes the old: %s', (Source, expected) => {
+  const [old, later] = [1, 2].map((slot) => ({
+    slot,
+    specVersion: slot,
+    nodeId: 'n1',
+    desired: TaskState.running,
+    runningSince: 1,
+    status: { state: TaskState.running },
+    spec: { ContainerSpec: { Image: `web:${slot}`, Mounts: [{ Type: 'bind', Source, Target: '/d' }] } },
+  }));
+  expect(supersedes(later, old)).toBe(expected);
 });
