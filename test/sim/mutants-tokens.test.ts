@@ -6,6 +6,7 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { sleep } from '../../src/lib/clock.ts';
 import * as update from '../../src/model/releases/update.ts';
+import * as mounts from '../../src/model/volumes/container-mounts.ts';
 import * as data from '../../src/model/volumes/data.ts';
 import * as servers from '../../src/model/volumes/database-servers.ts';
 import * as keptModel from '../../src/model/volumes/kept.ts';
@@ -172,6 +173,24 @@ const mutants: readonly Mutant[] = [
       ),
     steps: [(commands) => commands.remove(), change({ stack: stacks[1] })],
     complaint: /^forgets: .* of shop_eu has shop#/,
+  },
+  {
+    name: 'rule 6: a volume that is not given up, although a task has run without it',
+    first: { image: 'site:empty-1' },
+    mutate: misrecord((records) => records.map(({ unusedSince: _, ...record }) => record)),
+    steps: [
+      change({ mounts: [volume('d')] }, { consents: true }),
+      (commands) => commands.remove(),
+      (commands) => commands.repeat(),
+    ],
+    complaint: blocks,
+  },
+  {
+    name: "rule 6: an image's new VOLUME that hides the files above it",
+    first: { image: 'site:empty-above' },
+    mutate: () => wrap(mounts, 'planMounts', (real, layout) => real(layout).map(({ within: _, ...one }) => one)),
+    steps: [change({ image: 'site:empty-1' })],
+    complaint: /^covers: /,
   },
   {
     name: 'rule 7: a site that starts first until it has written',

@@ -92,9 +92,11 @@ export class DataCommands {
 
   /** Deploys the file as it is, with the replicas that the service last had. */
   async repeat(): Promise<void> {
-    const { size } = this.#terminal.world.tokens.getState(this.file.stack);
+    const { tokens } = this.#terminal.world;
+    const { size } = tokens.getState(this.file.stack);
     const file = { ...this.file, replicas: size };
-    const isKnown = this.service !== undefined || this.#deployed === formatFile(file);
+    // A consent whose release has never run leaves nothing, so it ends with its service.
+    const isKnown = this.service !== undefined || (this.#deployed === formatFile(file) && tokens.hasRun(file));
     const isServerRisk = this.file.replicas === 0 && size > 1 && this.#deployed !== formatFile(file);
     const answer = await this.#send(file, [], {});
     if (isKnown && !(isServerRisk && /two database servers/i.test(answer.said)))

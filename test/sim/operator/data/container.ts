@@ -16,6 +16,8 @@ export interface Place {
   /** From the root of the source. */
   readonly path: string;
   readonly isReadOnly: boolean;
+  /** The source had files when the container started. */
+  readonly hadFiles: boolean;
 }
 
 /** The files in each host's bound folders, by source. */
@@ -81,7 +83,7 @@ export class Container {
     return place.kind === 'anonymous' && parseFiles(this.#getTexts(place).get(place.source)).has('code');
   }
 
-  #getTexts({ kind }: Place): Map<string, string> | undefined {
+  #getTexts({ kind }: Pick<Place, 'kind'>): Map<string, string> | undefined {
     const { disk } = this.host.volumes;
     if (kind === 'bind') return boundFiles.getOrInsert(disk, new Map());
     return kind === 'scratch' ? undefined : disk.contents;
@@ -92,6 +94,6 @@ export class Container {
     const { Type, Source: source = '', Target: target = '/', ReadOnly: isReadOnly = false } = mount ?? {};
     const isNamed = this.release.mounts.some((one) => one.target === target && one.source);
     const kind = { volume: isNamed ? 'named' : 'anonymous', bind: 'bind' }[Type] ?? 'scratch';
-    return { kind, source, target, path, isReadOnly };
+    return { kind, source, target, path, isReadOnly, hadFiles: Boolean(this.#getTexts({ kind })?.get(source)) };
   }
 }

@@ -36,15 +36,26 @@ export function followsImage(container: Container, place: Place): boolean {
   return container.isFilled(place) && container.release.mounts.some(isData);
 }
 
-/** `changes` are those between the releases of the token's holder and of the container that misses it at `place`. */
-export function findExcuse(debt: Debt, changes: readonly Change[], place: Place): string | undefined {
+/** A container that lacks a token. */
+export interface Miss {
+  /** Where it has looked. */
+  readonly place: Place;
+  /** Those between the release of the token's holder and its own. */
+  readonly changes: readonly Change[];
+  /** The place has come without a line of the file: with the image, or with the end of a consent. */
+  readonly isUnwritten: boolean;
+}
+
+export function findExcuse(debt: Debt, { place, changes, isUnwritten }: Miss): string | undefined {
   const moves = changes.filter(({ release }) => leadsElsewhere(debt, release));
   if (changes.some(({ leaves }) => leaves.has(debt.place.source))) return 'a command has named its volume';
   if (moves.some(({ kind }) => kind === 'rollback')) return 'a rollback has asked for another image or mount';
-  const creations = changes.filter(({ kind }) => kind === 'creation');
-  if ([...moves, ...creations].some(({ sentAt }) => sentAt < debt.knownAt))
+  const others = changes.filter(({ kind }) => kind === 'creation' || isUnwritten);
+  if ([...moves, ...others].some(({ sentAt }) => sentAt < debt.knownAt))
     return 'the first write has followed the verdict';
   if (changes.slice(0, -1).some(({ release }) => onlyReads(release, debt))) return 'a release has only read its volume';
+  if (moves.length > 0 && place.kind === 'bind' && place.source !== debt.place.source && place.hadFiles)
+    return 'the operator has bound a folder with files in its place';
   const isCovered = (place.kind === 'scratch' || place.isReadOnly) && findPathBelow(debt.place.target, place.target);
   return isCovered && changes.length > 0 ? 'the operator has put a tmpfs or a read-only volume below' : undefined;
 }

@@ -14,7 +14,7 @@ import { TaskState } from '../../../../src/model/task-state.ts';
 import type { ChangeEvent } from '../../../../src/model/view.ts';
 import type { AgentHost } from '../../agent-host.ts';
 import type { World } from '../../world.ts';
-import { writesTokens } from './applications.ts';
+import { type Release, writesTokens } from './applications.ts';
 import { Container, type Place } from './container.ts';
 import { type Change, type Debt, findExcuse, followsImage } from './excuses.ts';
 import { numberVariable, type StackFile, stackLabel, stickyLabel } from './requests.ts';
@@ -55,6 +55,7 @@ export class Tokens {
   readonly #restored = new Set<string>();
   /** The names of their volumes begin with that of a stack, or with a task's id. */
   readonly #prefixes = new Set<string>();
+  readonly #lasting = new Set<Release>();
   #count = 0;
 
   constructor(world: World) {
@@ -68,6 +69,11 @@ export class Tokens {
   /** Returns the file that the stack has or had last, and its last number of replicas above zero. */
   getState(stack: string): Pick<Story, 'file' | 'size'> {
     return this.#getStory(stack);
+  }
+
+  /** Whether a container of the file's release has run for long enough that the cluster counts on it. */
+  hasRun({ release }: StackFile): boolean {
+    return this.#lasting.has(release);
   }
 
   /** Call before a command is sent. `leaves` are the volumes and paths that it names. */
@@ -132,7 +138,10 @@ export class Tokens {
 
   /** After every step. */
   step(): void {
-    for (const container of this.#running) this.#adopt(container);
+    for (const container of this.#running) {
+      this.#adopt(container);
+      if (this.#now - container.startedAt > reportMs) this.#lasting.add(container.release);
+    }
     for (const { debts } of this.#stories.values())
       for (const debt of debts.values()) {
         if (debt.knownAt !== never || this.#now - debt.since < reportMs) continue;
@@ -231,7 +240,7 @@ export class Tokens {
       const earlier = story.debts.get(at);
       // The leader asks the nodes about a named volume, so it needs no report.
       const { since = this.#now, knownAt = place.kind === 'named' ? since : never } =
-        earlier?.place.source === place.source ? earlier : {};
+        earlier?.place.source === place.source && earlier.place.path === place.path ? earlier : {};
       const debt = { token, holder: container, place, isFilled: container.isFilled(place), since, knownAt };
       const heir = story.heirs.at(-1);
       if (heir === container) story.debts.set(at, debt);
@@ -248,10 +257,12 @@ export class Tokens {
       one.serviceId === task.serviceId && one.release === release;
     const end = changes.findLastIndex((one) => isOf(container, one));
     const own = changes.findLastIndex((one, at) => isOf(holder, one) && at <= end);
-    const excuse = this.#findMishap(debt) ?? findExcuse(debt, changes.slice(own + 1, end + 1), place);
+    const isCovered = container.covers(place, debt.place);
+    const hasReturned = place.kind === 'anonymous' && changes.some(({ leaves }) => leaves.has(place.source));
+    const miss = { place, changes: changes.slice(own + 1, end + 1), isUnwritten: isCovered || hasReturned };
+    const excuse = this.#findMishap(debt) ?? findExcuse(debt, miss);
     const text = `${container.name} lacks ${token}of ${holder.name} in ${debt.place.source}`;
-    if (excuse === undefined)
-      this.#world.violate({ invariant: container.covers(place, debt.place) ? 'covers' : 'forgets', text });
+    if (excuse === undefined) this.#world.violate({ invariant: isCovered ? 'covers' : 'forgets', text });
     else this.#world.trace(`${text}: ${excuse}`);
     return false;
   }
