@@ -5,6 +5,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, normalize } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import ts from 'typescript-6';
 import { expect, test } from 'vitest';
 import { oldestPeer } from '../../src/model/oldest-peer.ts';
 
@@ -66,6 +67,30 @@ test('every folder has its import rule', () => {
 
 test('nothing is left for later', () => {
   expect(offenders(sources, /\b(TODO|FIXME|XXX|HACK)\b/)).toEqual([]);
+});
+
+/** Lists the lines that run fast-check with options that have no seed, neither in the call nor in a constant. */
+function listUnseededLines(text: string): number[] {
+  const source = ts.createSourceFile('test.ts', text, ts.ScriptTarget.Latest, true);
+  const seeded = [...text.matchAll(/const (\w+) = \{ seed\b/g)].map(([, name]) => name);
+  const lines: number[] = [];
+  const visit = (node: ts.Node): void => {
+    if (ts.isCallExpression(node) && /^fc\.(assert|check|sample)$/.test(node.expression.getText())) {
+      const words = node.arguments[1]?.getText().match(/\w+/g) ?? [];
+      if (!words.some((word) => word === 'seed' || seeded.includes(word)))
+        lines.push(source.getLineAndCharacterOfPosition(node.getStart()).line + 1);
+    }
+    ts.forEachChild(node, visit);
+  };
+  visit(source);
+  return lines;
+}
+
+test('every property has a seed, so that none fails by chance', () => {
+  const users = files.filter((name) => name.endsWith('.ts') && /^import .* from 'fast-check'/m.test(read(name)));
+  expect(users.flatMap((name) => listUnseededLines(read(name)).map((line) => `${name}:${line}`))).toEqual([]);
+  const calls = ['const runs = { seed: 1 };', 'fc.assert(a, runs);', 'fc.assert(a);', 'fc.assert(a, { numRuns: 1 });'];
+  expect(listUnseededLines(calls.join('\n'))).toEqual([3, 4]);
 });
 
 test('files stay short enough to read', () => {

@@ -286,6 +286,7 @@ test('any table fits, and keeps each word whole', async () => {
       expect(text.split('\n').filter(({ length }) => length > width)).toEqual([]);
       expect(listWords(text)).toEqual(listWords(rows.flat().join(' ')));
     }),
+    { seed: 1 },
   );
 });
 

@@ -102,7 +102,7 @@ test("whatever the clocks say, the newest run stays whole, and each volume's las
         expect([id, removed]).toEqual([newest, 0]);
       }
     }),
-    { numRuns: 40 },
+    { seed: 1, numRuns: 40 },
   );
 });
 

@@ -45,6 +45,7 @@ test('each volume is in one group, and no slot in two', async () => {
       const used = groups.flatMap((names) => [...new Set(names.flatMap((name) => slots[name]))]);
       expect(used).toEqual([...new Set(used)]);
     }),
+    { seed: 1 },
   );
 });
 

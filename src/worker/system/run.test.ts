@@ -40,7 +40,7 @@ describe('a program', () => {
     const check = fc.property(words, async (list) => {
       expect(await given(list)).toBe(list.map((one) => `<${one}>\n`).join(''));
     });
-    await fc.assert(check, { numRuns: 30, examples: [[hostile]] });
+    await fc.assert(check, { seed: 1, numRuns: 30, examples: [[hostile]] });
     await expect(run('echo', ['one\ntwo'])).rejects.toMatchObject({ kind: 'invalid' });
   });
 

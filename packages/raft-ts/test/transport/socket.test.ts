@@ -31,6 +31,7 @@ describe('frames', () => {
         }
         expect(got).toEqual(frames);
       }),
+      { seed: 1 },
     );
   });
 
