@@ -138,7 +138,8 @@ export interface Transport {
   send(to: NodeId, batch: readonly Message[]): void;
   /**
    * Sends a snapshot, no faster than the receiver stores it. Resolves when the receiver has stepped
-   * its message. `chunks` is the whole payload; bytes that the receiver has are skipped.
+   * its message. `chunks` is the whole payload; bytes that the receiver has are skipped. A transfer
+   * that ends early must end its iteration too, as `for await` does, because that closes the file.
    */
   sendSnapshot(
     message: Message & { type: 'snapshot' },
