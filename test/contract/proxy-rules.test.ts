@@ -1,4 +1,5 @@
 /** What a real HAProxy tells tasks about a request, whom it lets in, and what it logs. */
+import { once } from 'node:events';
 import http from 'node:http';
 import https from 'node:https';
 import { expect, test } from 'vitest';
@@ -51,6 +52,29 @@ test('an h2c route takes WebSockets', async () => {
   await rig.apply([rig.site('other.test')]);
   await rig.apply([rig.site('a.test', { protocol: 'h2c' })]);
   expect(await (await rig.webSocket('a.test')).echoes()).toBe(true);
+});
+
+test('a client cannot switch to HTTP/2 with a task, which would take it past the routes', async () => {
+  const rig = await Rig.up();
+  const offers: string[] = [];
+  const server = http.createServer((_, response) => response.end());
+  server.on('upgrade', ({ headers }, socket) => {
+    offers.push(headers.upgrade);
+    socket.end(`HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: ${headers.upgrade}\r\n\r\n`);
+  });
+  await rig.apply([rig.site('a.test', { port: await listen(server, 0, '127.0.1.1') })]);
+  const offer = async (upgrade: string | string[]) => {
+    const headers = { connection: 'Upgrade, HTTP2-Settings', upgrade, 'http2-settings': '' };
+    const request = rig.request('https://a.test', { headers }).end();
+    const [response] = await Promise.race([once(request, 'response'), once(request, 'upgrade')]);
+    request.destroy();
+    return response.statusCode;
+  };
+  for (const upgrade of ['h2c', 'H2C', 'h2', 'h2c-14']) expect(await offer(upgrade), upgrade).toBe(200);
+  // Newer versions of HAProxy pass the other offer on.
+  for (const upgrade of ['other, h2c', ['other', 'h2c']]) expect(await offer(upgrade)).toBeOneOf([101, 200]);
+  expect(await offer('other')).toBe(101);
+  expect(offers.filter((one) => /h2/i.test(one))).toEqual([]);
 });
 
 test('500 header lines, or 30 KiB in a few, pass in both directions', async () => {
