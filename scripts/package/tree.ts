@@ -46,6 +46,9 @@ export async function tree(prefix: string, { bundles, runtime, epochS }: Content
     'lib/systemd/system/tscluster.service': fill('tscluster.service'),
     'lib/systemd/system/tscluster-halt.service': fill('tscluster-halt.service'),
     'lib/systemd/system/system.slice.d/10-tscluster.conf': fill('system-slice.conf'),
+    // `After=` cannot name all mounts, nor all instances of a template.
+    'lib/systemd/system/mount.d/10-tscluster.conf': fill('outlast-containers.conf'),
+    'lib/systemd/system/wg-quick@.service.d/10-tscluster.conf': fill('outlast-containers.conf'),
     'share/bash-completion/completions/tscluster': completionScripts.bash,
     [`share/zsh/${zshFolder}/_tscluster`]: completionScripts.zsh,
     'share/fish/vendor_completions.d/tscluster.fish': completionScripts.fish,
