@@ -19,7 +19,7 @@ test.each([
   [['run', 'nginx'], 'Did you mean: tscluster service create'],
   [['compose', 'up'], 'Did you mean: tscluster stack deploy -c FILE STACK'],
   [['status'], 'Did you mean "tscluster doctor"'],
-  [['uninstall'], 'run "tscluster leave" on the host'],
+  [['uninstall'], 'run "tscluster leave --node NAME" on the host'],
   [['volume', 'restore', 'a', 'b'], 'requires at most 1 argument'],
   [['stack', 'diff', '--build'], 'Error: unknown flag: --build\n\nUsage:  tscluster stack diff'],
   [['system', 'prune'], '"tscluster image prune"'],

@@ -42,7 +42,7 @@ const advice: Readonly<Record<string, string>> = {
   tag: images,
   status: 'Did you mean "tscluster doctor" for what is wrong, or "tscluster service ls" for what runs?',
   uninstall:
-    'To uninstall, run "tscluster leave" on the host, and remove its package: see "Uninstalling" in docs/install.md.',
+    'To uninstall, run "tscluster leave --node NAME" on the host, and remove its package: see "Uninstalling" in docs/install.md.',
 };
 
 /** Docker's nouns whose verbs are top-level commands here. */

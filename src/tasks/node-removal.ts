@@ -1,5 +1,6 @@
 /** How a user brings back a host that is down or no member any more, or removes its node. Pure. */
 
+import { formatNodeCommand } from '../model/cluster/node-command.ts';
 import type { Node } from '../model/objects.ts';
 import type { Way } from '../model/problem.ts';
 import { type Advice, makeLossyWay } from '../model/problem-text.ts';
@@ -82,7 +83,7 @@ function hasLivingNode(view: ClusterView, hostname: string): boolean {
  * identity.
  */
 export function offerRejoining(hostname: string): Advice {
-  return offerJoining(hostname, ['tscluster leave --force']);
+  return offerJoining(hostname, [formatNodeCommand('leave --force', hostname)]);
 }
 
 /**

@@ -58,7 +58,7 @@ function adviseOnRestore(view: ClusterView, clusterCount: number): string {
 To bring the old cluster back with all its data, first make sure that it is gone for good, since a restore takes over every node of it that it can reach.
 The commands below discard this cluster: it has ${ofServices}, and its secrets, configs, networks and settings go too. The files of its volumes stay on the hosts. Keep your restic.env at hand, and run as root:
 
-    tscluster leave --force    # on each node of this cluster: ${listed(hosts)}
+    tscluster leave --force --node NAME    # on each node of this cluster, with its name: ${listed(hosts)}
     tscluster restore --from restic.env    # on one of them; it prints the remaining steps${choice}
 `;
 }

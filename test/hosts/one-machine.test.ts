@@ -34,7 +34,7 @@ test("the tutorial's stack runs there", async () => {
 });
 
 test('uninstalling leaves no container, data or rule', async () => {
-  for (const { line } of stepsOf('Uninstalling', 'install')) await guest.sh(line, 'y\n');
+  for (const { line } of stepsOf('Uninstalling', 'install')) await guest.sh(line.replace('host1', guest.name), 'y\n');
   expect(await pids(guest)).toEqual([]);
   expect(await guest.sh('ls /var/lib /usr/bin; nft list ruleset')).not.toMatch(/tscluster/i);
 });

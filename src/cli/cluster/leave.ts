@@ -1,22 +1,30 @@
 import type { Command } from 'commander';
 import type { ApiInfo } from '../../client/index.ts';
+import { printable } from '../../lib/text.ts';
 import type { Context } from '../context.ts';
 import { hasUnit } from '../daemon/systemd.ts';
+import { checkNamedNode, createNodeOption, type NamedNode } from './named-node.ts';
+
+interface Options extends NamedNode {
+  readonly force?: boolean;
+}
 
 export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS]')
     .option('-f, --force', 'Leave even if this node is a manager; if it is the last one, the cluster is deleted')
-    .action(({ force = false }: { readonly force?: boolean }) => leave(ctx, force));
+    .addOption(createNodeOption())
+    .action((options: Options) => leave(ctx, options));
 }
 
-async function leave(ctx: Context, force: boolean): Promise<void> {
+async function leave(ctx: Context, options: Options): Promise<void> {
   const client = await ctx.client();
   const info = await client.info();
-  const { Backup } = await client.swarm.leave(force);
+  checkNamedNode(info, options);
+  const { Backup } = await client.swarm.leave(options.force === true);
   const advice = Backup === undefined ? nextStep(info) : restoreAdvice(Backup.File, Backup.Token);
   ctx.stdout.write(
-    `Node left the cluster. Its containers are removed; images, volumes, logs and backups stay.\n${advice}`,
+    `Node ${printable(info.Name)} left the cluster. Its containers are removed; images, volumes, logs and backups stay.\n${advice}`,
   );
   const stop = hasUnit() ? 'run: systemctl disable --now tscluster' : 'send SIGTERM to the process "tscluster daemon".';
   ctx.stdout.write(`The daemon keeps running, with its data in ${String(info['DockerRootDir'])}. To end it, ${stop}\n`);

@@ -1,13 +1,21 @@
 import type { Command } from 'commander';
 import type { ApiRecovery } from '../../client/index.ts';
+import { printable } from '../../lib/text.ts';
+import { formatNodeCommand } from '../../model/cluster/node-command.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { ago } from '../output/time.ts';
+import { checkNamedNode, createNodeOption, type NamedNode } from './named-node.ts';
+
+interface Options extends NamedNode {
+  readonly force?: boolean;
+}
 
 export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS]')
     .option('-f, --force', 'Recover now; without this flag, only show what would be lost')
+    .addOption(createNodeOption())
     .addHelpText(
       'after',
       `
@@ -15,15 +23,17 @@ For a cluster that has lost most of its managers for good. Without --force, this
 command changes nothing: it says which managers answer, how old the data of this
 one is, and what would be lost.`,
     )
-    .action(({ force = false }: { readonly force?: boolean }) => recover(ctx, force));
+    .action((options: Options) => recover(ctx, options));
 }
 
-async function recover(ctx: Context, force: boolean): Promise<void> {
+async function recover(ctx: Context, { force = false, ...named }: Options): Promise<void> {
   const client = await ctx.client();
+  const info = await client.info();
+  checkNamedNode(info, named);
   const report = await client.swarm.recovery();
   if (!force) ctx.stdout.write(describe(report, ctx.clock.now()));
   if (report.Refusal !== '') throw new CliError(`Error: ${report.Refusal}`);
-  if (!force) throw new CliError('To do it, run: tscluster recover --force');
+  if (!force) throw new CliError(printable(`To do it, run: ${formatNodeCommand('recover --force', info.Name)}`));
   await client.swarm.forceNewCluster();
   ctx.stdout.write(`The cluster goes on, with this node as its only manager. Add others before you rely on it:
 

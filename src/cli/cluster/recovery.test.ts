@@ -9,6 +9,7 @@ let daemon: FakeDaemon;
 
 beforeEach(async () => {
   daemon = await FakeDaemon.start();
+  daemon.on('GET', '/info', () => ({ Name: 'h1', Swarm: { NodeID: 'id1', LocalNodeState: 'active' } }));
 });
 
 afterEach(() => daemon.stop());
@@ -64,7 +65,7 @@ test('recover says what would happen, and does it when it is forced', async () =
   expect(look).toMatchInlineSnapshot(`
     {
       "code": 1,
-      "stderr": "To do it, run: tscluster recover --force
+      "stderr": "To do it, run: tscluster recover --force --node h1
     ",
       "stdout": "Managers:
       h1 (10.0.0.1:2377, this node): newest data 59 seconds ago
@@ -92,6 +93,28 @@ test('recover warns when the other nodes may have a leader, and does nothing whe
   expect((await daemon.run(['recover'])).stdout).toMatch(/no answer\n$/);
   expect(await daemon.run(['recover', '--force'])).toMatchObject({ code: 1, stderr: 'Error: h2 has newer data\n' });
   expect(daemon.posts()).toEqual([]);
+});
+
+test.each([
+  ['leave --force', '/swarm/leave'],
+  ['recover --force', '/swarm/init'],
+  ['init --force-new-cluster', '/swarm/init'],
+])('"%s" does nothing on another node than the one that it names', async (words, path) => {
+  daemon
+    .on('GET', '/_ping', () => ({}))
+    .on('GET', '/tscluster/recovery', () => report)
+    .on('POST', path, () => ({}));
+  const run = (...more: string[]) => daemon.run([...words.split(' '), ...more]);
+  for (const name of ['h4', 'h', ''])
+    expect(await run('--node', name)).toMatchObject({ code: 1, stderr: expect.stringContaining('daemon of "h1"') });
+  expect(daemon.posts()).toEqual([]);
+  for (const more of [['--node', 'h1'], ['--node', 'id1'], []]) await run(...more);
+  expect(daemon.posts()).toMatchObject([{ path }, { path }, { path }]);
+});
+
+test('leave says which node has left', async () => {
+  daemon.on('POST', '/swarm/leave', () => ({}));
+  expect((await daemon.run(['leave'])).stdout).toMatch(/^Node h1 left the cluster\./);
 });
 
 test('restore sends the backup and the secret that opens it, and prints the ways in', async () => {

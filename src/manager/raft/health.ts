@@ -2,12 +2,14 @@
  * What is wrong with this member, in words for the user: its disk hangs, it has lost entries, or it
  * has proof that the managers disagree.
  */
+
 import type { LogStore, Message, RaftNode, Transport } from 'raft-ts';
 import { BoundedCache } from '../../lib/bounded-cache.ts';
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import { Listeners } from '../../lib/listeners.ts';
 import type { Log } from '../../lib/log.ts';
+import { formatNodeCommand } from '../../model/cluster/node-command.ts';
 import type { ManagerHealth } from '../consensus.ts';
 import { DiskWatch, hangMs } from './disk-watch.ts';
 import { LostEntries } from './lost-entries.ts';
@@ -72,7 +74,7 @@ export class Health implements ManagerHealth {
     if (this.#dissenter === undefined) return '';
     const name = nameOf(this.#dissenter);
     const files = this.#dissenter === raftId ? directory : '"raft" in its data directory';
-    return `manager ${name} disagrees with the leader about past changes, so some disk has lost data. To follow the leader, stop the daemon of ${name}, move ${files} aside, and start it. To keep what ${name} has, stop the other managers and run "tscluster recover --force" on it.`;
+    return `manager ${name} disagrees with the leader about past changes, so some disk has lost data. To follow the leader, stop the daemon of ${name}, move ${files} aside, and start it. To keep what ${name} has, stop the other managers and run "${formatNodeCommand('recover --force', name)}" on it.`;
   }
 
   isOutdated(): boolean {

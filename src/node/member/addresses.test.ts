@@ -137,18 +137,24 @@ describe('doubts about addresses', () => {
     { advertiseAddr: 'wg0', dataPathAddr: 'eth1' },
     { listenAddr: '192.168.1.5:4000' },
   ])('%j raises none', (request) => {
-    expect(addressDoubts(chosen(request), host)).toEqual([]);
+    expect(addressDoubts(chosen(request), host, 'n1')).toEqual([]);
   });
 
   test.each([
-    [{ advertiseAddr: '192.168.1.6' }, true, /probably mistyped.*--force-new-cluster --advertise-addr 192\.168\.1\.5"/],
+    [
+      { advertiseAddr: '192.168.1.6' },
+      true,
+      /probably mistyped.*--force-new-cluster --advertise-addr 192\.168\.1\.5 --node n1"/,
+    ],
     [{ dataPathAddr: '10.1.0.6' }, true, /data path address 10\.1\.0\.6.*--data-path-addr 10\.1\.0\.5$/],
     [{ advertiseAddr: '203.0.113.7' }, false, /right only behind NAT.*192\.168\.1\.5 \(eth0\)/],
     [{ advertiseAddr: '127.0.0.1' }, false, /other machines cannot reach/],
     [{ advertiseAddr: 'eth0:4000' }, false, /listens on 0\.0\.0\.0:2377/],
     [{ listenAddr: '10.1.0.5' }, false, /listens on 10\.1\.0\.5:2377/],
   ])('%j raises one; likely wrong: %s', (request, isLikelyWrong, message) => {
-    expect(addressDoubts(chosen(request), host)).toEqual([{ isLikelyWrong, message: expect.stringMatching(message) }]);
+    expect(addressDoubts(chosen(request), host, 'n1')).toEqual([
+      { isLikelyWrong, message: expect.stringMatching(message) },
+    ]);
   });
 });
 

@@ -9,6 +9,7 @@ import { type Waiting, waitUntil } from './wait.ts';
 
 export interface OwnAddressesOptions extends Waiting {
   readonly identity: MemberIdentity;
+  readonly hostname: string;
   readonly networks: Agent['networks'];
   readonly isManager: () => boolean;
 }
@@ -77,10 +78,13 @@ export class OwnAddresses {
   }
 
   #currentDoubts(): readonly Doubt[] {
-    const { clock, identity } = this.#options;
+    const { clock, identity, hostname } = this.#options;
     const now = clock.monotonic();
     if (this.#doubts === undefined || now >= this.#doubts.until)
-      this.#doubts = { until: now + doubtsKeptMs, list: addressDoubts(identity.current, interfaceAddresses()) };
+      this.#doubts = {
+        until: now + doubtsKeptMs,
+        list: addressDoubts(identity.current, interfaceAddresses(), hostname),
+      };
     return this.#doubts.list;
   }
 }

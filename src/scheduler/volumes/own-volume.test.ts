@@ -754,7 +754,7 @@ describe('the preview of a node', () => {
     ]);
     expect((await preview(world, { Availability: 'pause' })).Warnings).toEqual([expect.stringContaining('"data"')]);
     expect((await preview(world)).Warnings).toEqual([
-      'db.1 loses its volume "data" with node n1, and waits; if host n1 still exists, join it again to keep all data: on that host, run "tscluster leave --force" and then the command that "tscluster join-token worker" prints; to give it the files of an archive: tscluster volume import data -i FILE; to start it empty instead: tscluster task move --without-data db.1',
+      'db.1 loses its volume "data" with node n1, and waits; if host n1 still exists, join it again to keep all data: on that host, run "tscluster leave --force --node n1" and then the command that "tscluster join-token worker" prints; to give it the files of an archive: tscluster volume import data -i FILE; to start it empty instead: tscluster task move --without-data db.1',
       'The files of these volumes stay on the disk of n1: data.',
     ]);
     await keeps(world, 'n2');
