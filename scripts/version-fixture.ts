@@ -1,11 +1,11 @@
 /**
  * `version-fixture.ts COMMIT` runs that release on three test hosts. It keeps the files of one host
  * and the API's answers, for `test/releases/versions.test.ts`. Needs root. A fourth host is a cluster
- * of its own, which leaves a held release in a second file. The last release also replaces
+ * of its own, which leaves its stacks in a second file. The last release also replaces
  * `messages.json`, a sample of each message, since no other release shares a cluster with the next.
  */
 import { isUtf8 } from 'node:buffer';
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { execute, type Host, Hosts, projectDir, until } from '../test/e2e/hosts.ts';
@@ -21,6 +21,8 @@ const [n1, n2, n3] = [hosts.host(1), hosts.host(2), hosts.host(3)];
 const program = await buildPrevious(hosts.dir, commit);
 const root = dirname(dirname(program));
 const [recorder, recording, fullDisk] = [join(root, 'record.js'), join(root, 'messages'), join(root, 'full')];
+/** A bind's source. One below `/tmp` would not count as data. */
+const uploads = mkdtempSync('/srv/tsfix-');
 
 /** Runs in each daemon. It notes what the release sends, and makes it take snapshots early. */
 const recorderText = `
@@ -47,6 +49,8 @@ member.open = (options) => open.call(member, { ...options, snapshotEveryEntries:
 const isLater = commit !== commitOf['9e4b1e2'];
 /** Since 0.6.0, a service stores its hold and its rotations. */
 const storesHolds = !isBefore(commit, '0.6.0');
+/** Since 0.9.0, a cluster keeps anonymous volumes, the homes of binds and the histories of stacks. */
+const keepsData = !isBefore(commit, '0.9.0');
 const flags = isLater ? ['--api-addr', '0.0.0.0:2376'] : [];
 const start = (host: Host) =>
   host.startEngine(process.execPath, ['--import', recorder, program, 'daemon', ...host.daemonFlags, ...flags]);
@@ -91,6 +95,26 @@ async function fill(): Promise<void> {
   await shows('node ls --format {{.Hostname}}:{{.ManagerStatus}}.', /n3:\./);
 }
 
+/** Deploys a service that has a secret as a variable, and writes into an anonymous volume and a bind. */
+async function deployWriter(host: Host): Promise<void> {
+  const app = {
+    image: 'busybox',
+    command: ['sh', '-c', 'echo rows | tee /data/file /uploads/file; sleep 9999'],
+    volumes: ['/data', `${uploads}:/uploads`],
+    secrets: [{ source: 'url', 'x-env': 'DATABASE_URL' }],
+    stop_grace_period: '0s',
+    deploy: { update_config: { monitor: '1s' } },
+  };
+  await cli(host, 'secret create url -', 'postgres://db');
+  await cli(
+    host,
+    'stack deploy -c - kept',
+    JSON.stringify({ services: { app }, secrets: { url: { external: true } } }),
+  );
+  const listKept = () => cli(host, 'volume ls --format {{.KeptFor}}');
+  await until('a kept volume', async () => (await listKept()).includes('kept_app') || undefined);
+}
+
 /** Keeps a manager whose failed migration holds a running and a stopped service, after a rotation. */
 async function holdRelease(host: Host): Promise<void> {
   const describeStack = (release: number, migration: string) => {
@@ -108,6 +132,7 @@ async function holdRelease(host: Host): Promise<void> {
   };
   await host.startEngine(process.execPath, [program, 'daemon', ...host.daemonFlags]);
   await cli(host, 'init');
+  if (keepsData) await deployWriter(host);
   await cli(host, 'secret create token -', 'old');
   await cli(host, 'stack deploy --wait -c - held', describeStack(1, 'true'));
   await cli(host, 'secret update token -', 'new');
@@ -222,6 +247,7 @@ try {
   writeFixture(shortCommit, { commit, files, answers, ...later });
   if (commit === lastRelease) writeFixture('messages', { commit, messages: messages() });
 } finally {
+  rmSync(uploads, { recursive: true });
   await hosts.down();
 }
 process.exit(0);

@@ -30,6 +30,7 @@ export const commitOf = {
   '0.6.0': '64d2bf37576baaeb52d966acb0177729fac2f931',
   '0.7.0': 'd6652cbe84152c5c056832ad1b379296a855d432',
   '0.8.0': 'a67ed85a420dfc406f899c0f528db6f0dac6481a',
+  '0.9.0': 'b257f3d32d8e1d3a39b29f017b0ed7350653710d',
 } as const;
 export type Commit = (typeof commitOf)[keyof typeof commitOf];
 /** Every released commit, oldest first. Each has a fixture, and an upgrade test starts from it. */

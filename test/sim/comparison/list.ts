@@ -52,15 +52,11 @@ export interface Outcome {
   readonly harms: readonly string[];
   /** The image in the spec of each service. */
   readonly images: Readonly<Record<string, string>>;
-  /** By service: the image or password in its spec with which it crashes or cannot start. */
-  readonly faults: Readonly<Record<string, string>>;
   /** The step's last command that has rolled the stack back, or has refused to. */
   readonly rollback?: Rollback;
 }
 
 export interface Rollback {
-  /** The images of the specs before it, or before the deploy that it belongs to. */
-  readonly from: Outcome['images'];
   /** What it has printed, without its plan and its progress. */
   readonly told: readonly string[];
   /** It has changed nothing and advised `--to`, which the user has followed. `told` is that command's. */

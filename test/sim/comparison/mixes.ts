@@ -5,7 +5,7 @@
 import type { Action, Ending, List, Outcome, Rollback } from './list.ts';
 
 /** The image of each service. */
-export type Release = Outcome['images'];
+type Release = Outcome['images'];
 
 /** The lines under `Not undone` that speak of something else than a service's code. */
 const otherTopics =
@@ -14,16 +14,16 @@ const otherTopics =
 /** The command has changed nothing, or says that it ends on no single deploy. */
 const namesMix = /^Not rolling back|nothing was rolled back|^Not undone: deploy \d+ has served only in part/;
 
-export function isByHand(action: Action): boolean {
+function isByHand(action: Action): boolean {
   return action.does === 'update' || action.line?.startsWith('service rollback') === true;
 }
 
-export function asksForCode(action: Action): boolean {
+function asksForCode(action: Action): boolean {
   return action.does === 'deploy' || isByHand(action);
 }
 
 /** Lists the images of the first file, and of the file after each step up to `at`. */
-export function listFiles({ services, steps }: List, at: number): Release[] {
+function listFiles({ services, steps }: List, at: number): Release[] {
   const readImages = (entries: object) => Object.entries(entries).map(([key, { image }]) => [key, image]);
   const files = [Object.fromEntries(readImages(services))];
   for (const { actions } of steps.slice(0, at + 1)) {
@@ -58,13 +58,13 @@ export function listServing({ serving }: Outcome, key: string): string[] {
 }
 
 /** Whether the command has said that the service keeps its code. */
-export function isNamed({ told }: Rollback, key: string): boolean {
+function isNamed({ told }: Rollback, key: string): boolean {
   const name = new RegExp(`^Not undone: .*\\bshop_${key}\\b`);
   return told.some((line) => name.test(line) && !otherTopics.test(line));
 }
 
 /** Whether each service has the release in its spec, and with `mustServe` in its containers too. */
-export function hasRelease(outcome: Outcome, rollback: Rollback, release: Release, mustServe: boolean): boolean {
+function hasRelease(outcome: Outcome, rollback: Rollback, release: Release, mustServe: boolean): boolean {
   // No rollback runs a migration again.
   const keys = Object.keys(outcome.images)
     .filter((key) => key !== 'migrate' && !isNamed(rollback, key))

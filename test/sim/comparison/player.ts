@@ -84,7 +84,6 @@ class Player implements Observer {
       schema: this.#schema,
       harms,
       images: this.#readImages(),
-      faults: this.#readFaults(),
       rollback: this.#rollback,
     };
   }
@@ -121,42 +120,26 @@ class Player implements Observer {
   }
 
   async #deploy(changes: Readonly<Record<string, object>>, flags: string): Promise<Result> {
-    const [rig, from] = [this.#rig, this.#readImages()];
+    const rig = this.#rig;
     for (const [key, change] of Object.entries(changes)) rig.services[key] = { ...rig.services[key], ...change };
     const result = await rig.deploy({}, flags);
-    if (flags === '--rollback-on-failure' && result.code !== 0) this.#rollback = { from, told: listTold(result) };
+    if (flags === '--rollback-on-failure' && result.code !== 0) this.#rollback = { told: listTold(result) };
     return result;
   }
 
   /** If the command leaves the choice of a deploy to the user, the user takes the oldest that it offers. */
   async #rollBack(line: string): Promise<Result> {
-    const from = this.#readImages();
     const first = await this.#rig.run(line);
     const offered = [...first.text.matchAll(/stack rollback --to (\d+) shop/g)].map(([, number]) => Number(number));
     const wasAdvised = offered.length > 0 && first.text.includes('nothing was rolled back');
     const result = wasAdvised ? await this.#rig.run(`stack rollback --to ${Math.min(...offered)} shop`) : first;
-    this.#rollback = { from, told: listTold(result), ...(wasAdvised && { wasAdvised }) };
+    this.#rollback = { told: listTold(result), ...(wasAdvised && { wasAdvised }) };
     return result;
   }
 
   #readImages(): Record<string, string> {
     const keys = Object.keys(this.#rig.services).filter((key) => this.#rig.getService(key));
     return Object.fromEntries(keys.map((key) => [key, nameImage(this.#rig.getService(key).spec.TaskTemplate)]));
-  }
-
-  #readFaults(): Record<string, string> {
-    const rig = this.#rig;
-    const listFaulty = (key: string) =>
-      rig
-        .readParts(rig.getService(key).spec.TaskTemplate)
-        .filter((part) => rig.fails(key, part) || part.startsWith('quits:'));
-    return Object.fromEntries(
-      Object.keys(this.#readImages()).flatMap((key) =>
-        listFaulty(key)
-          .slice(0, 1)
-          .map((part) => [key, part]),
-      ),
-    );
   }
 
   #deny(image: string | undefined): void {
