@@ -70,17 +70,10 @@ export class ContainersClient {
 
   /**
    * Reads one sample of every running container, or with `all` of the ended ones too. `Errors` says
-   * why some are missing. Returns undefined from a manager of 0.8.0, which cannot do this.
+   * why some are missing.
    */
-  async allStats(
-    all: boolean,
-  ): Promise<{ readonly Stats: readonly ApiStats[]; readonly Errors: readonly string[] } | undefined> {
-    try {
-      return await this.#http.json('GET', '/tscluster/containers/stats', { query: { all } });
-    } catch (error) {
-      if (isKind(error, 'not_found')) return undefined;
-      throw error;
-    }
+  allStats(all: boolean): Promise<{ readonly Stats: readonly ApiStats[]; readonly Errors: readonly string[] }> {
+    return this.#http.json('GET', '/tscluster/containers/stats', { query: { all } });
   }
 
   /** Reads a file or folder of a container, as a tar archive. */

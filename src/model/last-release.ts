@@ -1,25 +1,29 @@
 /**
- * What this release sends only because 0.8.0 asks for it, and never reads itself. Delete this file
- * when `oldestPeer` rises: the compiler then names each use. The check of `admitsOwnPorts`
- * (`node.ts`) can then go too.
+ * What this release sends or stores only because 0.9.0 reads it. Delete this file when `oldestPeer`
+ * rises: the compiler then names each use.
  */
 
 import { commonKinds } from './kinds.ts';
+import { listSecretVariables, secretVariablesKind } from './services/secret-variables.ts';
+import type { Change } from './view.ts';
+import { keptKind } from './volumes/kept.ts';
 
 export const forLastRelease = {
   /**
-   * Without these, its leader asks a node for logs in the session, and gives it no exclusive task.
+   * Without these, its leader gives the node's tasks no `ownPorts`, and does not let the node look
+   * for the files of a bind.
    */
-  description: { leases: true, streams: true },
-  /** Without these, its leader admits no node to an encrypted cluster. */
-  issueRequest: { reads: commonKinds },
-  /**
-   * For `kinds` of the cluster. Its leader adds a missing kind at the next write that has it, and
-   * refuses that write while a new manager has not described itself. So a join or a restore fails.
-   */
+  description: { admitsOwnPorts: true, checksBinds: true },
+  /** What a converted cluster notes in its `kinds`. */
   notedKinds: commonKinds,
-  /** Without this, its agents take a mere handshake with a peer for traffic. */
-  tunnelPeer: { answersKnock: true },
-  /** Its client asks this route before it sends a schedule, an uploaded mount and the like. */
-  kindsRoute: { path: '/tscluster/kinds', answer: commonKinds },
+  /**
+   * Lists the kinds in a change that it expects in `kinds` of the cluster. Its leader adds a missing
+   * one at the next write that has it, and refuses that write while a new manager has not described
+   * itself. So its restore of a backup with a kept volume could fail.
+   */
+  listKinds({ table, object }: Change): readonly string[] {
+    if (table === 'volume' && object?.keptFor !== undefined) return [keptKind];
+    if (table !== 'service' || object === undefined) return [];
+    return listSecretVariables(object.spec.TaskTemplate.ContainerSpec).size > 0 ? [secretVariablesKind] : [];
+  },
 } as const;

@@ -4,11 +4,8 @@ import { type Advice, addAdvice, makeLossyWay, makeWay } from '../model/problem-
 import { stackLabel } from '../model/services/labels.ts';
 import { describeAcceptance, describeInterruptedStart, type InterruptedStart } from '../model/volumes/first-start.ts';
 import { getHostname } from '../tasks/name.ts';
-import { endOf } from '../tasks/restarts.ts';
 import { listInterruptedUses, listUnacceptedStarts } from '../tasks/volumes/interrupted-starts.ts';
 import type { Found, ServiceFacts } from './facts.ts';
-
-type Shown = Pick<InterruptedStart, 'nodeId' | 'formerNodeIds' | 'firstStart' | 'begunAt' | 'cutAt'>;
 
 /** How long a start is shown that fails no deploy, and that nobody therefore has to accept. */
 const shownMs = 24 * 3_600_000;
@@ -20,24 +17,11 @@ export function* findInterruptedStarts(facts: ServiceFacts): Iterable<Found> {
   const left = listUnacceptedStarts(view).filter(
     (start) => start.serviceName === service.spec.Name && !used.includes(start),
   );
-  const recent = [...left, ...listUncertainStarts(facts)].filter(({ begunAt }) => now - begunAt < shownMs);
+  const recent = left.filter(({ begunAt }) => now - begunAt < shownMs);
   for (const start of [...used, ...recent]) yield describeStart(facts, start);
 }
 
-/**
- * Lists the slots' last first starts that a node of 0.8.0 has reported as interrupted. The cluster
- * keeps no record of these, because the task may have been a sidecar.
- */
-function listUncertainStarts({ slots }: ServiceFacts): readonly Shown[] {
-  return slots.flatMap(({ tasks }) => {
-    const task = tasks.findLast(({ status }) => status.container?.firstStart !== undefined);
-    const firstStart = task?.status.container?.firstStart;
-    if (task === undefined || firstStart?.state !== 'cut' || firstStart.isCertain) return [];
-    return { nodeId: task.nodeId, firstStart, begunAt: task.meta.createdAt, cutAt: endOf(task) };
-  });
-}
-
-function describeStart({ view, service: { spec } }: ServiceFacts, shown: Shown): Found {
+function describeStart({ view, service: { spec } }: ServiceFacts, shown: InterruptedStart): Found {
   const { nodeId, formerNodeIds = [], firstStart, cutAt } = shown;
   const hasOldCopy = (id: string) =>
     view.get('node', id)?.volumes?.some(({ name, mark }) => name === firstStart.volume && mark?.state === 'old');
@@ -49,9 +33,6 @@ function describeStart({ view, service: { spec } }: ServiceFacts, shown: Shown):
     text: `${way}: ${commands.join('; ')}`,
     ways: [make(way, ...commands)],
   });
-  const advice = [
-    ...(firstStart.isCertain ? [offer(describeAcceptance(start), makeWay)] : []),
-    offer(anew, makeLossyWay),
-  ];
+  const advice = [offer(describeAcceptance(start), makeWay), offer(anew, makeLossyWay)];
   return { code: 'first-start-cut', level: 'advice', check: 'volumes', since: cutAt, ...addAdvice(summary, advice) };
 }

@@ -1,5 +1,5 @@
 /**
- * Services without a named volume keep their files on real hosts, which begin with the last release.
+ * Services without a named volume keep their files on real hosts, which begin with 0.8.0.
  * PostgreSQL and nginx are real, and scripts stand in for the others. The tests build on each other.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { postgresImage } from '../fixtures/postgres.ts';
 import { BackupSite } from './backup-site.ts';
 import { beCalm, beQuick, containerMap, formCluster, nodeTable, postponeBackups, running } from './cluster.ts';
 import { execute, type Host, Hosts, hangMs, type Result, tscluster, until } from './hosts.ts';
-import { connectPrevious, hasPreviousCommit, lastRelease, previousProgram } from './previous-version.ts';
+import { commitOf, connectPrevious, hasPreviousCommit, previousProgram } from './previous-version.ts';
 import { lacksPostgres } from './product.ts';
 
 let site: BackupSite;
@@ -126,22 +126,24 @@ async function expectAll(text: string): Promise<void> {
   await eventually(() => query('select note from notes')).toBe(`${text}\n`);
 }
 
-async function upgrade(host: Host): Promise<void> {
-  await host.stop();
-  await site.start(host, () => host.start(host === manager ? ['--api-addr', '0.0.0.0:2376'] : []));
+/** Stops all daemons, the manager first, and starts today's, the manager last. */
+async function upgradeAll(): Promise<void> {
+  for (const host of hosts.hosts) await host.stop();
+  for (const host of hosts.hosts.toReversed())
+    await site.start(host, () => host.start(host === manager ? ['--api-addr', '0.0.0.0:2376'] : []));
   await until(
     'all are ready',
     async () => (await nodeTable(manager)).every(({ status }) => status === 'Ready') || undefined,
   );
 }
 
-describe.skipIf(lacksPostgres || !hasPreviousCommit(lastRelease))('anonymous volumes on real hosts', () => {
+describe.skipIf(lacksPostgres || !hasPreviousCommit(commitOf['0.8.0']))('anonymous volumes on real hosts', () => {
   beforeAll(async () => {
     hosts = await Hosts.up({ prefix: 'kep', network: '10.210.77', count: 3 });
     site = new BackupSite(hosts, { restic: 'this system', storage: 'a local folder' }, undefined);
     manager = hosts.host(1);
     hosts.mirrors = [await hosts.startRegistry()];
-    const [previous] = await Promise.all([previousProgram(lastRelease), pushImages(hosts.mirrors[0])]);
+    const [previous] = await Promise.all([previousProgram(commitOf['0.8.0']), pushImages(hosts.mirrors[0])]);
     for (const host of hosts.hosts) await host.startEngine(process.execPath, [previous, 'daemon', ...host.daemonFlags]);
     await formCluster(hosts, 1);
     await manager.ok(beCalm);
@@ -153,12 +155,10 @@ describe.skipIf(lacksPostgres || !hasPreviousCommit(lastRelease))('anonymous vol
   test('an upgrade adopts them without a restart, and they outlast the next one', async () => {
     await writeAll('one', ['wp', 'theme', 'aof', 'anon']);
     const before = await containerMap(hosts);
-    await upgrade(hosts.host(2));
-    await upgrade(manager);
-    await upgrade(hosts.host(3));
+    await upgradeAll();
     await eventually(() => listKept('six')).toHaveLength(5);
     expect(await containerMap(hosts)).toBe(before);
-    // The last release has given this one no volume.
+    // 0.8.0 has given this one no volume.
     await ok('service restart six_es');
     await sh('six_es', `echo one > ${search}/note`);
     await Promise.all(Object.keys(six).map((key) => ok(`service update --force six_${key}`)));

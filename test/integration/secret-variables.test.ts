@@ -6,7 +6,6 @@ import * as fc from 'fast-check';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { TestApi } from '../../src/api/testing/fake-node.ts';
 import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
-import { commonKinds } from '../../src/model/kinds.ts';
 import { listSecretVariables, toVariable } from '../../src/model/services/secret-variables.ts';
 
 const longest = 128 * 1024 - 'URL=\0'.length;
@@ -137,19 +136,4 @@ test('a rotation to a value that no variable can have is refused, unless the dep
     expect([code, stderr.includes('null byte'), countWrites()]).toEqual([1, true, before]);
   expect((await cli('service update -d --env-add URL=x app_web')).stderr).toContain('--env-rm');
   expect([(await deploy({ secrets: ['url'] }, 'a\0')).code, readVariables()]).toEqual([0, []]);
-});
-
-test('a node of the last release refuses a new variable while it is up, and no other change', async () => {
-  const { api, deploy } = await makeCluster();
-  await deploy(asUrl);
-  await api.node.addNode('old');
-  const change = (fields: object) =>
-    api.node.store.transact((tx) => tx.update('node', { ...tx.get('node', 'old'), ...fields }));
-  const { description, status } = api.node.store.view.get('node', 'old');
-  await change({ description: { ...description, reads: commonKinds } });
-  expect((await deploy({ ...asUrl, image: 'y' })).code).toBe(0);
-  const more = { secrets: [{ source: 'url', 'x-env': 'MORE' }] };
-  expect((await deploy(more)).stderr).toContain('a secret cannot set MORE yet: upgrade tscluster on host-ol first');
-  await change({ status: { ...status, state: 'down' } });
-  expect((await deploy(more)).code).toBe(0);
 });

@@ -137,14 +137,12 @@ test('a sidecar on the volume deploys', async () => {
   expect(await deploy({ db, backup })).toMatchObject({ code: 0 });
 });
 
-test('the mark of a node that runs 0.8.0 only warns, and for a day', async () => {
-  const { scene, deploy } = await makeScene({ isCertain: undefined });
+test('a mark that 0.8.0 has stored fails no deploy, since its task may have been a sidecar', async () => {
+  const { deploy } = await makeScene({ isCertain: undefined });
   for (const services of [{ db }, change(1)]) {
     const { code, stderr } = await deploy(services);
-    expect([code, warning.test(stderr), stderr.includes(accept)]).toEqual([0, true, false]);
+    expect([code, stderr.includes(accept)]).toEqual([0, false]);
   }
-  scene.leap(25 * 3_600_000);
-  expect(scene.found('first-start-cut')).toBeUndefined();
 });
 
 test('a limited access accepts the first start of its own database only', async () => {

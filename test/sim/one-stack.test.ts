@@ -3,7 +3,6 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { DaemonTransport } from '../../src/client/transport.ts';
-import { ClusterError } from '../../src/lib/errors.ts';
 import { Scene } from './scene.ts';
 import { Shell } from './shell.ts';
 
@@ -12,12 +11,9 @@ interface Conditions {
   readonly own: number;
   readonly foreign: number;
   readonly isLimited?: boolean;
-  /** The manager ignores the parameters, and lacks the route, that 0.8.0 does not know. */
-  readonly isOld?: boolean;
 }
 
 interface Cost {
-  readonly output: string;
   /** The sum of the largest answer of each route, which does not depend on the number of looks. */
   readonly bytes: number;
   /** The most reading requests between two writes or pauses. A look is such a run. */
@@ -78,7 +74,7 @@ function makeFile(count: number, release: number, isOwn: boolean): object {
   };
 }
 
-async function measure({ own, foreign, isLimited, isOld }: Conditions): Promise<Costs> {
+async function measure({ own, foreign, isLimited }: Conditions): Promise<Costs> {
   const scene = await Scene.make();
   const write = ({ dir }: Shell, file: object) => {
     writeFileSync(join(dir, 'content'), 'x'.repeat(200));
@@ -98,12 +94,12 @@ async function measure({ own, foreign, isLimited, isOld }: Conditions): Promise<
     if (line.includes('drain')) await scene.sh('node update --availability active a3');
     write(shell, makeFile(own, release, true));
     if (line.includes('--volumes')) for (const volume of files.volumes) files.giveUp(volume, {});
-    costs.set(line, await runCounted(shell, line, isOld));
+    costs.set(line, await runCounted(shell, line));
   }
   return costs;
 }
 
-async function runCounted(shell: Shell, line: string, isOld = false): Promise<Cost> {
+async function runCounted(shell: Shell, line: string): Promise<Cost> {
   const { json } = DaemonTransport.prototype;
   const [largest, leaks] = [new Map<string, number>(), new Set<string>()];
   let [run, requests] = [0, 0];
@@ -111,7 +107,7 @@ async function runCounted(shell: Shell, line: string, isOld = false): Promise<Co
   const spy = vi.spyOn(DaemonTransport.prototype, 'json').mockImplementation(async function (method, path, call) {
     run = method === 'GET' || path.includes('/plan/') ? run + 1 : 0;
     requests = Math.max(requests, run);
-    const answer = await json.call(this, method, path, isOld ? makeOld(path, call) : call);
+    const answer = await json.call(this, method, path, call);
     // A wait inspects a service instead of listing it, if that one happens to end after the others.
     const route = path.replaceAll(/\/[a-z0-9]{25}\b/g, '/ID').replace(/^\/services\/app_s\d+$/, '/services');
     const text = JSON.stringify(answer) ?? '';
@@ -123,17 +119,7 @@ async function runCounted(shell: Shell, line: string, isOld = false): Promise<Co
   const { code, stdout, stderr } = await shell.run(line, 'new content').finally(() => spy.mockRestore());
   expect(code, `${line}: ${stdout}${stderr}`).toBe(line.includes(' diff ') ? 1 : 0);
   const bytes = [...largest.values()].reduce((sum, size) => sum + size, 0);
-  return { output: stdout + stderr, bytes, requests, leaks: [...leaks] };
-}
-
-function makeOld(path: string, call = {}): object {
-  if (path === '/tscluster/histories') throw new ClusterError('not_found', 'page not found');
-  const unknown = ['stack', 'warnings', 'peers', 'like', 'prefixes', 'node', 'secrets', 'configs', 'volumes', 'hosts'];
-  if (path === '/tscluster/routes') unknown.push('services');
-  return {
-    ...call,
-    query: Object.fromEntries(Object.entries(call.query ?? {}).filter(([key]) => !unknown.includes(key))),
-  };
+  return { bytes, requests, leaks: [...leaks] };
 }
 
 function listGrown(few: Costs, many: Costs, key: 'bytes' | 'requests', allow: (cost: number) => number) {
@@ -155,10 +141,4 @@ test.each([false, true])('a look takes no more requests for more services (limit
   const [few, many] = [await measureFew(), await measure({ own: 6, foreign: 1, isLimited })];
   // A limited access first has its grants checked.
   expect(listGrown(few, many, 'requests', (count) => count + (isLimited ? 2 : 0))).toEqual([]);
-});
-
-test('each command works with a manager that cannot narrow its lists, and plans the same', async () => {
-  const [few, old] = [await measureFew(), await measure({ own: 2, foreign: 1, isOld: true })];
-  const getPlan = (costs: Costs) => costs.get('stack deploy --dry-run app').output;
-  expect(getPlan(old)).toBe(getPlan(few));
 });

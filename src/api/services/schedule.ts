@@ -1,7 +1,6 @@
 /** Extension: the runs of a scheduled job in a service's document, and their routes. */
 import type { FastifyInstance } from 'fastify';
 import { defined } from '../../lib/defined.ts';
-import { forLastRelease } from '../../model/last-release.ts';
 import type { ApiService } from '../../model/messages/api-types.ts';
 import type { ApiRun } from '../../model/messages/schedule.ts';
 import type { Service } from '../../model/objects.ts';
@@ -17,9 +16,6 @@ export function addScheduleHandlers(app: FastifyInstance, context: ApiContext): 
     const { iteration } = await controlOf(context, request).call('service.startRun', { id: pathId(request) });
     return context.respond.json(reply, { Iteration: iteration }, 201);
   });
-
-  const { path, answer } = forLastRelease.kindsRoute;
-  app.get(path, (_, reply) => context.respond.json(reply, answer));
 }
 
 export function scheduleFields(service: Service): Pick<ApiService, 'Schedule' | 'UpdateStatus'> {

@@ -72,17 +72,8 @@ interface Samples {
  */
 async function sample(client: Client, names: readonly string[], all: boolean): Promise<Samples> {
   if (names.length > 0) return sampleEach(client, names);
-  const answer = await client.containers.allStats(all);
-  if (answer !== undefined)
-    return {
-      samples: answer.Stats,
-      errors: new Set(answer.Errors.map((text) => describeError(new DaemonError(503, text)))),
-    };
-  const listed = await client.containers.list({}, all ? { all } : {});
-  return sampleEach(
-    client,
-    listed.map(({ Id }) => Id),
-  );
+  const { Stats, Errors } = await client.containers.allStats(all);
+  return { samples: Stats, errors: new Set(Errors.map((text) => describeError(new DaemonError(503, text)))) };
 }
 
 async function sampleEach(client: Client, names: readonly string[]): Promise<Samples> {

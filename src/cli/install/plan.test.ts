@@ -134,11 +134,11 @@ test('a pool is warned of only if the cluster lacks it', () => {
 });
 
 test('an upgrade from before the last release is refused with the way, whether the daemon runs or not', () => {
-  const running = { name: 'h', facts: factsOf(''), info: { ...member('a'), ServerVersion: '0.7.0+aaaa' } };
-  const stopped = { name: 'h', facts: { ...factsOf(''), installed: '0.7.0+aaaa', hasIdentity: true } };
+  const running = { name: 'h', facts: factsOf(''), info: { ...member('a'), ServerVersion: '0.8.0+aaaa' } };
+  const stopped = { name: 'h', facts: { ...factsOf(''), installed: '0.8.0+aaaa', hasIdentity: true } };
   for (const host of [running, stopped])
     expect(ageObstacles([host], []).join('\n')).toMatch(
-      /^h: it has 0.7.0\+aaaa\n.*backup.*managers first.*workers first/s,
+      /^h: it has 0.8.0\+aaaa\n.*backup.*managers first.*workers first/s,
     );
   expect(hostObstacle(stopped, { release, advertise: [] })).toBeUndefined();
 });
@@ -149,10 +149,10 @@ test('the last release, a new host and an old node that is down hold no upgrade 
     Description: { Engine: { EngineVersion } },
     Status: { State },
   });
-  const last = { name: 'h', facts: factsOf(''), info: { ...member('a'), ServerVersion: '0.8.0+aaaa' } };
+  const last = { name: 'h', facts: factsOf(''), info: { ...member('a'), ServerVersion: '0.9.0+aaaa' } };
   const fresh = { name: 'i', facts: factsOf('') };
-  expect(ageObstacles([last, fresh], [node('0.10.0', 'ready'), node('', 'unknown'), node('0.7.0', 'down')])).toEqual(
+  expect(ageObstacles([last, fresh], [node('0.10.0', 'ready'), node('', 'unknown'), node('0.8.0', 'down')])).toEqual(
     [],
   );
-  expect(ageObstacles([last], [node('0.7.0', 'ready')])[0]).toBe('x: it has 0.7.0');
+  expect(ageObstacles([last], [node('0.8.0', 'ready')])[0]).toBe('x: it has 0.8.0');
 });

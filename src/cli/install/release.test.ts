@@ -25,7 +25,7 @@ test('a copy of a release may lack an architecture', async () => {
 test.each([
   [{ [deb]: 'pack' }, 'does not match SHA256SUMS'],
   [{ VERSION: '0.10.0' }, 'has no .deb of 0.10.0'],
-  [{ VERSION: '0.7.0+abc' }, 'has 0.7.0+abc, and this client installs 0.8.0 or newer'],
+  [{ VERSION: '0.8.0+abc' }, 'has 0.8.0+abc, and this client installs 0.9.0 or newer'],
   [{ VERSION: '' }, 'has no version'],
   [{ SHA256SUMS: undefined }, 'npm run package'],
 ])('a folder with %j is refused', async (changed, text) => {

@@ -1,4 +1,5 @@
 import { assertWritable, newKindsOf } from '../../model/kinds.ts';
+import { forLastRelease } from '../../model/last-release.ts';
 import type { Change } from '../../model/view.ts';
 import type { Transaction } from './port.ts';
 
@@ -7,12 +8,13 @@ import type { Transaction } from './port.ts';
  * the note keeps older managers out. Returns whether it wrote. Errors: as `assertWritable`.
  */
 export function noteNewKinds(tx: Transaction, changes: readonly Change[]): boolean {
-  const used = newKindsOf(changes);
+  const newKinds = newKindsOf(changes);
+  const used = [...new Set([...newKinds, ...changes.flatMap(forLastRelease.listKinds)])];
   const cluster = used.length === 0 ? undefined : tx.cluster();
   const known = cluster?.kinds ?? [];
   const added = used.filter((kind) => !known.includes(kind));
   if (cluster === undefined || added.length === 0) return false;
-  for (const kind of added) assertWritable(tx, kind);
+  for (const kind of added) if (newKinds.includes(kind)) assertWritable(tx, kind);
   tx.update('cluster', { ...cluster, kinds: [...known, ...added] });
   return true;
 }

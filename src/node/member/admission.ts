@@ -4,7 +4,6 @@ import type { Clock } from '../../lib/clock.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { minuteText } from '../../lib/text.ts';
-import { forLastRelease } from '../../model/last-release.ts';
 import type { JoinRequest } from '../../model/messages/control.ts';
 import type { JoinToken } from '../../pki/join-token.ts';
 import type { StoredIdentity } from '../../pki/stored-identity.ts';
@@ -31,12 +30,7 @@ export async function admission(
   for (const remote of request.remoteAddrs.map(remoteAddress)) {
     try {
       const { peer, caPem } = await dialWithToken(remote, token, clock, route);
-      const issue = {
-        csrPem,
-        token: request.joinToken.trim(),
-        availability: request.availability,
-        ...forLastRelease.issueRequest,
-      };
+      const issue = { csrPem, token: request.joinToken.trim(), availability: request.availability };
       const issued = await peer.issueCertificate(issue).finally(() => peer.close());
       return { issued: { ...issued, caPem }, remote };
     } catch (error) {

@@ -68,7 +68,7 @@ export function planHalt(tasks: readonly AssignedTask[], movableIds: ReadonlySet
 }
 
 /** Whether the task has a route or a published port. */
-export function isSite({ serviceLabels, endpoint }: AssignedTask): boolean {
+function isSite({ serviceLabels, endpoint }: AssignedTask): boolean {
   return isServer({ Labels: serviceLabels, EndpointSpec: endpoint });
 }
 

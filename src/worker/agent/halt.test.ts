@@ -256,24 +256,16 @@ test('the managers can still stop a task that waits for its turn, and a new task
   await clock.settle(halted, 200_000);
 });
 
-test('a leader of 0.8.0 erases no dependency, and withdraws nothing until a site has to stop', async () => {
+test('a leader that no longer knows the dependencies of a task erases none', async () => {
   const { clock, assigned, tasks: first, resumed, signals } = await openShop(60_000);
   first.apply({ ...nothing, kind: 'full', tasks: assigned.map(({ upstream: _, ...task }) => task) });
   await clock.advance(1_000);
   await first.detach();
   await first.close();
-  const withdrawnAfter: number[][] = [];
-  const describe = async () => {
-    if (halt.describe({}).halting !== true) return;
-    withdrawnAfter.push(signals());
-    clock.timer(1_000, () => halt.noteWithdrawn());
-  };
-  const [tasks, reporter] = [await resumed(false), { delivered: async () => {} }];
-  const halt = new Halt({ tasks, session: { open: true, describe }, reporter, clock, log: silentLog });
-  const halted = halt.run();
-  await clock.advance(60_000);
-  expect([signals(), withdrawnAfter]).toEqual([[0, 0, 1], []]);
-  await clock.settle(halted, 10_000);
-  expect(withdrawnAfter[0]).toEqual([0, 0, 1]);
+  const tasks = await resumed(false);
+  const halted = haltAlone(tasks, clock);
+  await clock.advance(50_000);
+  expect(signals()).toEqual([0, 0, 1]);
+  await clock.settle(halted, 30_000);
   expect(signals()).toEqual([1, 1, 1]);
 });

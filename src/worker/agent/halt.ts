@@ -13,7 +13,7 @@ import { awaitingHaltMax } from '../../model/node.ts';
 import type { NodeDescription } from '../../model/objects.ts';
 import { drainLimitMs } from '../../model/services/labels.ts';
 import type { RouteProxy } from '../network/network-driver.ts';
-import { isSite, planHalt, type Turn } from './halt-order.ts';
+import { planHalt, type Turn } from './halt-order.ts';
 import type { Reporter } from './reporter.ts';
 import type { ManagerSession } from './session.ts';
 import type { NodeTasks } from './tasks/node-tasks.ts';
@@ -48,7 +48,7 @@ export class Halt {
   readonly #news = new Signal();
   /** The ids of the tasks whose turn has not come. Undefined: the halt has not begun. */
   #awaiting: Set<string> | undefined;
-  /** What the leader of this session has named as movable. A leader of 0.8.0 never does. */
+  /** What the leader has named as movable. Undefined: it has not answered. */
   #movableIds: ReadonlySet<string> | undefined;
   /** The tasks to which nodes may still route, by the leader's last answer. Undefined: all. */
   #routedIds: ReadonlySet<string> | undefined;
@@ -96,10 +96,9 @@ export class Halt {
     this.#news.notify();
   }
 
-  /** Forgets the leader, whose session has ended. The next one may have another version. */
+  /** Ends the waits for the leader, whose session has ended. */
   noteSessionEnd(): void {
     this.#sessionEnds += 1;
-    this.#movableIds = undefined;
     this.#news.notify();
   }
 
@@ -166,13 +165,9 @@ export class Halt {
 
   /** Has the task taken out of the routes and the DNS, and waits for that if the leader answers. */
   async #withdraw({ task, signalByMs }: Turn): Promise<void> {
-    const { session } = this.#options;
     this.#awaiting?.delete(task.id);
-    // A leader of 0.8.0 withdraws all tasks or none, so it is asked only once a site needs that.
-    const isStepwise = this.#movableIds !== undefined;
-    if (this.#awaiting?.size === 0 || (session.open && !isStepwise && isSite(task))) this.#close();
+    if (this.#awaiting?.size === 0) this.#close();
     this.#describing.trigger();
-    if (!isStepwise && this.#closed === undefined) return;
     const withdrawal = this.#awaitLeader(() => this.#routedIds?.has(task.id) === false);
     const neededMs = drainLimitMs(task.serviceLabels) + withdrawalLimitMs;
     const limitMs = Math.min(neededMs, Math.max(withdrawalMsMin, this.#msUntil(signalByMs)));

@@ -127,8 +127,6 @@ export class ManagerSession {
     const certificate = this.#options.certificate();
     return {
       reads: readableKinds(),
-      admitsOwnPorts: true,
-      checksBinds: true,
       ...host,
       ...forLastRelease.description,
       ...defined({ certificate }),

@@ -265,7 +265,7 @@ function factsOf(node: Node | undefined): unknown {
   if (node === undefined) return undefined;
   const { network, status, description, manager, tunnel } = node;
   const alive = status.state === 'ready' || status.state === 'disconnected';
-  const { hostname, platform, dataPathAddr, halting, awaitingHalt, admitsOwnPorts } = description ?? {};
+  const { hostname, platform, dataPathAddr, halting, awaitingHalt } = description ?? {};
   const isDown = status.state === 'down';
   const inTunnel = [tunnel?.key, tunnel?.stale !== undefined];
   return [
@@ -279,7 +279,6 @@ function factsOf(node: Node | undefined): unknown {
     platform,
     halting,
     awaitingHalt,
-    admitsOwnPorts,
     ...inTunnel,
   ];
 }

@@ -13,11 +13,11 @@ function specOf(line: string) {
 }
 
 /** The own ports of a task that was created with the spec `created`. `history`: oldest first. */
-function ownPortsOf(created: string, history: readonly string[], description: object = { admitsOwnPorts: true }) {
+function ownPortsOf(created: string, history: readonly string[]) {
   const specs = history.map(specOf);
   const spec = specs.pop();
   const revisions = new Map(specs.map((one, number) => [revisionId('web', number), { number, spec: one }]));
-  const objects = { service: { id: 'web', spec, endpoint: { ports: spec.EndpointSpec.Ports } }, node: { description } };
+  const objects = { service: { id: 'web', spec, endpoint: { ports: spec.EndpointSpec.Ports } }, node: {} };
   const view = {
     get: (table: string, id: string) => objects[table] ?? revisions.get(id),
     idsByPrefix: () => [...revisions.keys()],
@@ -58,8 +58,4 @@ test('two routes that a release joins on one port stay apart, and a new route ha
     routes: { 'a.test': { port: 8000 }, 'a.test/api': { port: 9000 } },
     routedPorts: [8000, 9000, 4000],
   });
-});
-
-test('a task on a node of 0.8.0 has no own ports, because that node would drop what is sent to them', () => {
-  expect(ownPortsOf('v1 a.test:8000', ['v1 a.test:8000', 'v2 a.test:3000'], {})).toBeUndefined();
 });

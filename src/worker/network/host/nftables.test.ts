@@ -109,15 +109,13 @@ describe('a published port leads', () => {
     ]);
   });
 
-  test('to each task on the port of its own release, and admits what a node of 0.8.0 sends', () => {
+  test('to each task on the port of its own release, which is the one that its node admits', () => {
     const ports = [port(8080), port(8080, { protocol: 'udp' })];
     const ownPorts = { routes: {}, routedPorts: [], ports: [port(8080, { target: 8000 })] };
     const world = { sandboxes: [sandbox('a', 5)], endpoints: [{ ...both[0], ownPorts }, both[1]], ports };
     expect(rulesOf(world, 'tcp . 8080')[0]).toContain('{ 0 : 172.28.1.5 . 8000, 1 : 172.28.2.6 . 80 }');
     expect(rulesOf(world, 'udp . 8080')[0]).toContain('{ 0 : 172.28.1.5 . 80, 1 : 172.28.2.6 . 80 }');
-    expect(elements(world, 'admitted')).toEqual(
-      ['tcp . 80', 'udp . 80', 'tcp . 8000'].map((one) => `172.28.1.5 . ${one}`),
-    );
+    expect(elements(world, 'admitted')).toEqual(['tcp . 8000', 'udp . 80'].map((one) => `172.28.1.5 . ${one}`));
   });
 
   test('to no task of this node whose container is not here', () => {
