@@ -29,6 +29,7 @@ export const e2eOutsideCi = [
   'partial-failures',
   'many-files',
   'restore-upgrade',
+  'snapshot-transfer',
   'stopped-upgrade',
 ].map((name) => `test/e2e/${name}.test.ts`);
 
