@@ -21,23 +21,9 @@ import { interpolate } from '../../src/stack/file/interpolate.ts';
 import { parseBytes, parseCpus, splitCsv, splitWords } from '../../src/stack/file/values.ts';
 import { parsePublish } from '../../src/stack/ports.ts';
 import { readQuery, writeReply } from '../../src/worker/network/dns/message.ts';
-import { isAll } from '../support/tier.ts';
+import { holds, textOf } from '../support/properties.ts';
 
-const runs = { seed: 20270105, numRuns: isAll ? 10_000 : 300 };
-
-/** Texts made of up to ten of these parts. */
-const textOf = (...parts: string[]) =>
-  fc.array(fc.constantFrom(...parts), { maxLength: 10 }).map((all) => all.join(''));
 const wordsOf = (text: string) => text.split(' ');
-
-function holds(claim: string, inputs, check): void {
-  test(claim, () =>
-    fc.assert(
-      fc.property(inputs, async (input) => void (await check(input))),
-      runs,
-    ),
-  );
-}
 
 /** Returns the value, or undefined after a refusal. Any other error is a crash. */
 function attempt(work) {

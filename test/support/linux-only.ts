@@ -23,8 +23,12 @@ export const linuxOnly: readonly string[] = [
   'src/rpc/rpc.test.ts',
   'src/worker/network/dns/server.test.ts',
   'src/worker/network/host/port-claims.test.ts',
+  // They write names of files that are not UTF-8.
+  'src/node/copy/unpack.test.ts',
+  'src/worker/storage/packed-files.properties.test.ts',
   // They need /dev/full, setsid, GNU tar or dpkg.
   'src/api/containers/archive-check.test.ts',
+  'src/api/containers/archive-check.properties.test.ts',
   'src/cli/install/scripts.test.ts',
   'src/cli/volume/archives.test.ts',
   'src/lib/tar.test.ts',
