@@ -150,6 +150,19 @@ export function withoutNull<T>(document: T): T {
   return document;
 }
 
+const depthMax = 64;
+
+/**
+ * Throws if lists and records nest more than 64 levels deep. Fields that no reader knows may be
+ * kept, and the store walks them by recursion, which a few kB of brackets would overflow.
+ */
+export function withinDepth<T>(document: T, depth = 0): T {
+  if (typeof document !== 'object' || document === null || ArrayBuffer.isView(document)) return document;
+  if (depth === depthMax) throw invalid(`it is nested more than ${depthMax} levels deep`);
+  for (const value of Object.values(document)) withinDepth(value, depth + 1);
+  return document;
+}
+
 /** Prefixes errors with `what`. */
 export function within<T>(what: string, read: () => T): T {
   try {
