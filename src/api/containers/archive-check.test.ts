@@ -58,6 +58,17 @@ test.each([
   await expect(check(Buffer.concat(parts))).rejects.toThrow(/^the archive of the container is refused/);
 });
 
+/** The long name is in `.`, but its first 100 characters lead out. */
+const cutWayOut = `${'./'.repeat(49)}..`;
+
+test.each([
+  ['a file behind a link in place of the folder', [entry('.', { type: '2', target: '..' }), entry('a')]],
+  ['a long name that a second header drops', [pax(`111 path=${cutWayOut}a\n`), pax('6 a=b\n'), entry(cutWayOut)]],
+  ['a long name that an empty one drops', [pax(`111 path=${cutWayOut}a\n8 path=\n`), entry(cutWayOut)]],
+])('in the archive of ".", %s is refused', async (_what, parts) => {
+  await expect(check(Buffer.concat(parts), '.')).rejects.toThrow(/behind a link|two extended headers|name is empty/);
+});
+
 test.each(['gnu', 'posix', 'ustar'])('what tar makes passes as it is: %s', async (format) => {
   const folder = mkdtempSync(join(tmpdir(), 'archive-'));
   try {

@@ -51,6 +51,8 @@ class ArchiveCheck {
   #names: string[] = [];
   #targets: string[] = [];
   #sizes: number[] = [];
+  /** The types of those headers. */
+  #extensionTypes: string[] = [];
   #hasEnded = false;
 
   constructor(base: string) {
@@ -94,6 +96,9 @@ class ArchiveCheck {
     const padded = Math.ceil(size / blockBytes) * blockBytes;
     if ('LKx'.includes(type)) {
       if (size === 0 || size > extensionBytesMax) throw broken('a name is too long');
+      // Extractors forget the first of two, and may then take the truncated name, which is not checked.
+      if (this.#extensionTypes.includes(type)) throw broken('a file has two extended headers of one type');
+      this.#extensionTypes.push(type);
       this.#extension = { type, size };
       this.#missing = padded;
       return;
@@ -102,7 +107,7 @@ class ArchiveCheck {
     if ((type !== '0' && size > 0) || this.#sizes.some((other) => other !== size)) throw broken('a size is wrong');
     this.#entry(type, block);
     this.#skipped = padded;
-    [this.#names, this.#targets, this.#sizes] = [[], [], []];
+    [this.#names, this.#targets, this.#sizes, this.#extensionTypes] = [[], [], [], []];
   }
 
   #entry(type: string, block: Buffer): void {
@@ -135,6 +140,8 @@ class ArchiveCheck {
     const records = extensionRecords(type, text);
     if (records === undefined) throw broken('it has facts of a file that are not understood');
     for (const [key, value] of records) {
+      // An empty name cancels the one before it, which again leaves the truncated one.
+      if (value === '' && (key === 'path' || key === 'linkpath')) throw broken('a name is empty');
       if (key === 'path') this.#names.push(value);
       if (key === 'linkpath') this.#targets.push(value);
       if (key === 'size') this.#sizes.push(Number(value));
@@ -155,6 +162,8 @@ class ArchiveCheck {
 
 function meetsLink(parts: readonly string[], links: ReadonlySet<string>): boolean {
   let path = '';
+  // The archive of `.` or `/` may begin with a link in place of its own folder.
+  if (links.has(path)) return true;
   for (const part of parts) {
     path += path === '' ? part : `/${part}`;
     if (links.has(path)) return true;
