@@ -56,6 +56,7 @@ export async function unpack(archive: AsyncIterable<Buffer>, folder: string, opt
     await place(path, { ...entry, target, ...options.owner }, content, options).catch((error: unknown) => {
       throw cannot('write', path, error);
     });
+    folderTimes.delete(path);
     if (entry.type === 'folder' && folderTimes.size < folderTimesMax) folderTimes.set(path, entry.modifiedAt);
   }
   // The times of folders are set last, because each new entry has changed the time of its folder.
@@ -63,7 +64,7 @@ export async function unpack(archive: AsyncIterable<Buffer>, folder: string, opt
     try {
       lutimesSync(toBytes(path), time, time);
     } catch {
-      // A later entry or the container has replaced the folder.
+      // A later entry or the container has removed the folder.
     }
   }
 }

@@ -28,13 +28,16 @@ function scratch(): string {
   return top;
 }
 
-test.each(['files/../x', 'files/up/x', 'files/up', 'filesx'])('the entry %s is refused', async (name) => {
-  const top = scratch();
-  await expect(unpackFiles(Buffer.concat([...start, entry('file', name)]), join(top, '0'), userInfo())).rejects.toThrow(
-    /unusable|EEXIST/,
-  );
-  expect(readdirSync(top)).toEqual(['0']);
-});
+test.each(['files/../x', 'files/up/x', 'files/up', 'files/up/', 'files', 'filesx'])(
+  'the entry %s is refused',
+  async (name) => {
+    const top = scratch();
+    await expect(
+      unpackFiles(Buffer.concat([...start, entry('file', name)]), join(top, '0'), userInfo()),
+    ).rejects.toThrow('unusable');
+    expect(readdirSync(top)).toEqual(['0']);
+  },
+);
 
 test('no mount point is made behind a link', async () => {
   const top = scratch();

@@ -14,15 +14,18 @@ export interface Owner {
   readonly gid: number;
 }
 
-/** Unpacks the archive at `path`, which must not exist. Errors: `invalid`. */
+/** Unpacks the archive at `path`, which must not exist. Errors: `invalid`, and the disk's. */
 export async function unpackFiles(archive: Buffer, path: string, { uid, gid }: Owner): Promise<void> {
   const folders = new Set<string>();
+  const paths = new Set<string>();
   for await (const { entry, content } of readTar(Readable.from([archive]))) {
     const { name, type, mode } = entry;
     const isInside =
       name === packedRoot ? type !== 'link' : folders.has(posix.dirname(name)) && name === posix.normalize(name);
-    if (!isInside || !['file', 'folder', 'link'].includes(type))
+    const isUsable = type === 'link' ? entry.target !== '' : type === 'file' || type === 'folder';
+    if (!isInside || !isUsable || name.endsWith('/') || paths.has(name))
       throw invalid(`the files of a mount have the unusable entry ${quote(name)}: deploy the stack again`);
+    paths.add(name);
     const target = Buffer.concat([Buffer.from(path), toBytes(name.slice(packedRoot.length))]);
     // Each of these calls fails if the name is taken.
     if (type === 'folder') await mkdir(target);
