@@ -114,7 +114,7 @@ function readHealthcheck(fields: unknown): Healthcheck | undefined {
   if (!isRecord(fields)) return undefined;
   const readNumber = (name: string): number => {
     const value = readField(fields, name);
-    return typeof value === 'number' ? value : 0;
+    return typeof value === 'number' && Number.isInteger(value) && value > 0 ? value : 0;
   };
   return {
     Test: texts(readField(fields, 'Test')),

@@ -19,12 +19,16 @@ export interface Challenge {
  */
 export function parseChallenges(header: string): readonly Challenge[] {
   const challenges: { scheme: string; parameters: Record<string, string> }[] = [];
-  const token = /\s*,?\s*([!#$%&'*+.^_`|~0-9A-Za-z-]+)(\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^\s,"]+)))?/y;
+  const token = /[\s,]*([!#$%&'*+.^_`|~0-9A-Za-z-]+)(\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^\s,"]*)))?/y;
+  const base64Word = / +[\w.~+/-]+=*\s*(?=,|$)/y;
   for (;;) {
     const match = token.exec(header);
     if (match === null || match[1] === undefined) return challenges;
     if (match[2] === undefined) {
       challenges.push({ scheme: match[1].toLowerCase(), parameters: {} });
+      // Skip the word that some schemes have in place of parameters, as in `Negotiate YWI=`.
+      base64Word.lastIndex = token.lastIndex;
+      if (base64Word.test(header)) token.lastIndex = base64Word.lastIndex;
     } else {
       const value = match[3] === undefined ? (match[4] ?? '') : match[3].replace(/\\(.)/g, '$1');
       const last = challenges.at(-1);
@@ -78,7 +82,7 @@ export interface Token {
 
 const defaultLifetimeSeconds = 60;
 
-/** Reads a token server's answer; undefined when it contains no token. */
+/** Reads a token server's answer; undefined when it has no token that a header can carry. */
 export function parseToken(body: string): Token | undefined {
   let answer: unknown;
   try {
@@ -89,8 +93,8 @@ export function parseToken(body: string): Token | undefined {
   if (typeof answer !== 'object' || answer === null) return undefined;
   const fields = answer as Record<string, unknown>;
   const value = fields['token'] || fields['access_token'];
-  if (typeof value !== 'string' || value === '') return undefined;
+  if (typeof value !== 'string' || !/^[\t -~\x80-\xff]+$/.test(value)) return undefined;
   const seconds = fields['expires_in'];
-  const lifetime = typeof seconds === 'number' && seconds > 0 ? seconds : defaultLifetimeSeconds;
-  return { value, lifetimeMs: lifetime * 1000 };
+  const givenMs = typeof seconds === 'number' ? seconds * 1000 : 0;
+  return { value, lifetimeMs: givenMs > 0 && Number.isFinite(givenMs) ? givenMs : defaultLifetimeSeconds * 1000 };
 }
