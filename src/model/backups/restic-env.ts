@@ -99,6 +99,8 @@ export function adaptToOldRestic(env: ResticEnv): ResticEnv {
  */
 export function hideCredentials(text: string, env: ResticEnv): string {
   const secrets = Object.entries(env).flatMap(([name, one]) => (/PASS|SECRET|KEY|TOKEN|SAS/.test(name) && one) || []);
+  // The longest goes first, since hiding a secret that is part of another would leave the rest.
+  secrets.sort((a, b) => b.length - a.length);
   const hide = (rest: string, secret: string) =>
     secret.length >= 10 ? rest.replaceAll(secret, '***') : rest.replaceAll(`"${secret}"`, '"***"');
   const logins = Object.values(env).flatMap((one) => /:\/\/(.+)@/.exec(one)?.[1] ?? []);
