@@ -1,6 +1,6 @@
 /** Builds what needs the network: the guests' roots and the packages that they install. */
 import { spawnSync } from 'node:child_process';
-import { openSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import { openSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { bundles } from '../../scripts/package/bundle.ts';
 import { writeDeb } from '../../scripts/package/formats.ts';
@@ -30,6 +30,9 @@ async function packageRelease(commit: string, deb: string): Promise<void> {
   const modules = readdirSync(join(projectDir, 'node_modules')).filter((name) => name !== 'raft-ts');
   for (const path of ['.cache', ...modules.map((name) => `node_modules/${name}`)])
     symlinkSync(join(projectDir, path), join(checkout, path));
+  // Guests need no npm package, whose build would ask for tools that this tree no longer has.
+  const main = join(checkout, 'scripts/package/main.ts');
+  writeFileSync(main, readFileSync(main, 'utf8').replace('buildClient(common.epochS, folder), ', ''));
   for (const script of [['scripts/page.ts'], ['scripts/package/main.ts', '--arch', 'amd64', '--fast']])
     run(process.execPath, ['-C', 'source', ...script], checkout);
   const release = join(checkout, 'release');
