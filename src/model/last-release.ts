@@ -17,9 +17,9 @@ export const forLastRelease = {
   /** What a converted cluster notes in its `kinds`. */
   notedKinds: commonKinds,
   /**
-   * Lists the kinds in a change that it expects in `kinds` of the cluster. Its leader adds a missing
-   * one at the next write that has it, and refuses that write while a new manager has not described
-   * itself. So its restore of a backup with a kept volume could fail.
+   * Lists the kinds in a change that it expects in `kinds` of the cluster. Its leader adds a
+   * missing one at the next write that has it, and refuses that write while a new manager has not
+   * described itself. So its restore of a backup with a kept volume could fail.
    */
   listKinds({ table, object }: Change): readonly string[] {
     if (table === 'volume' && object?.keptFor !== undefined) return [keptKind];
