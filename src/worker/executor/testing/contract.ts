@@ -354,9 +354,12 @@ const command: Omit<ExecOptions, 'args'> = {
   output: true,
 };
 
-async function textOf(output: AsyncIterable<Uint8Array>): Promise<string> {
+async function textOf(output: AsyncIterable<Uint8Array>, onBytes?: () => void): Promise<string> {
   const chunks: Uint8Array[] = [];
-  for await (const bytes of output) chunks.push(bytes);
+  for await (const bytes of output) {
+    chunks.push(bytes);
+    onBytes?.();
+  }
   return Buffer.concat(chunks).toString();
 }
 
@@ -367,8 +370,10 @@ function execTests(subject: Subject): void {
     const controller = await subject.run(task);
     const starting = harness.executor.exec(task.id, { ...command, ...options });
     const execution = await harness.settle(starting);
-    const result = Promise.all([textOf(execution.stdout), textOf(execution.stderr), execution.exitCode]);
-    return { execution, controller, result };
+    const printed = Promise.withResolvers<void>();
+    const stdout = textOf(execution.stdout, printed.resolve);
+    const result = Promise.all([stdout, textOf(execution.stderr), execution.exitCode]);
+    return { execution, controller, result, firstOutput: printed.promise };
   };
 
   test('a command in a running container has its own output and exit code', async () => {
@@ -396,16 +401,22 @@ function execTests(subject: Subject): void {
   });
 
   test('a terminal merges the output', async () => {
-    const { execution, result } = await start({ args: ['sh', '-c', 'sleep 0.2; echo err >&2'], terminal: true });
-    await subject.harness.settle(execution.resize({ width: 100, height: 30 }));
+    const { result } = await start({ args: ['sh', '-c', 'sleep 0.2; echo err >&2'], terminal: true });
     const [text, errors] = await subject.harness.settle(result);
     expect([text.trimEnd(), errors]).toEqual(['err', '']);
   });
 
-  test('a command ends with its container', async () => {
-    const { controller, result } = await start({ args: ['sh', '-c', 'echo on; sleep 1000'] });
+  test.each([
+    ['a command', false, 'on\n'],
+    ['a command whose terminal was resized', true, expect.stringMatching(/^on\r?\n$/)],
+  ])('%s ends with its container', async (_, terminal, output) => {
+    const args = ['sh', '-c', 'echo on; sleep 1000'];
+    const { execution, controller, result, firstOutput } = await start({ args, terminal });
+    // A command that has started need not have printed yet.
+    await subject.harness.settle(firstOutput);
+    if (terminal) await subject.harness.settle(execution.resize({ width: 100, height: 30 }));
     await subject.harness.settle(controller.shutdown());
-    expect(await subject.harness.settle(result)).toEqual(['on\n', '', 137]);
+    expect(await subject.harness.settle(result)).toEqual([output, '', 137]);
   });
 
   test('a program that is not there is named, and a container that does not run has no commands', async () => {
