@@ -67,6 +67,17 @@ function initGit(): void {
   git('init -qb main');
 }
 
+/** A world in which the third node has another architecture. */
+const mixed = {
+  async createClient(endpoint) {
+    const client = createClient(endpoint);
+    const nodes = await client.nodes.list();
+    for (const { Description } of nodes) if (Description.Hostname === 'n3') Description.Platform.Architecture = foreign;
+    vi.spyOn(client.nodes, 'list').mockResolvedValue(nodes);
+    return client;
+  },
+};
+
 /** A world whose client `change` has altered. */
 const withClient = (change: (client: Client) => unknown) => ({
   async createClient(endpoint) {
@@ -135,6 +146,14 @@ describe('a private file in an image', () => {
   test.each(['.env.local', '.env.production', 'api/.env', 'ü/.env.ü'])('%s is found', async (name) => {
     arrange({ [name]: env }, { [Buffer.from(`app/${name}`).toString('latin1')]: env });
     expect(await dryRun()).toMatchObject(refusal(`the env file ${name}`));
+  });
+
+  test.each([own, foreign])('stops a build for two platforms, if only the image for %s has it', async (leaking) => {
+    const before = await state();
+    write('.env', env);
+    for (const arch of [own, foreign]) prepare([tarOf(arch === leaking ? { 'app/.env': env } : { app: 'x' })], arch);
+    expect(await cli('stack deploy -d --build private', mixed)).toMatchObject(refusal('the env file .env'));
+    expect(await state()).toEqual(before);
   });
 
   test("so is a service's own context, an env_file, an --env-file and an access file", async () => {
@@ -254,16 +273,6 @@ describe('stack deploy', () => {
   });
 
   test('--build joins the platforms of the eligible nodes, and a foreign one mentions emulation', async () => {
-    const mixed = {
-      async createClient(endpoint) {
-        const client = createClient(endpoint);
-        const nodes = await client.nodes.list();
-        for (const { Description } of nodes)
-          if (Description.Hostname === 'n3') Description.Platform.Architecture = foreign;
-        vi.spyOn(client.nodes, 'list').mockResolvedValue(nodes);
-        return client;
-      },
-    };
     compose({ web, few: { build: '.', deploy: { placement: { constraints: ['node.hostname!=n3'] } } } });
     expect(await cli('stack deploy --build mixed', mixed)).toMatchObject(
       failure(/If the cause is "exec format error".* needs emulation/),

@@ -26,6 +26,7 @@ export const linuxOnly: readonly string[] = [
   // They write names of files that are not UTF-8.
   'src/node/copy/unpack.test.ts',
   'src/worker/storage/packed-files.properties.test.ts',
+  'src/worker/storage/unsearched-volumes.test.ts',
   // They need /dev/full, setsid, GNU tar or dpkg.
   'src/api/containers/archive-check.test.ts',
   'src/api/containers/archive-check.properties.test.ts',
