@@ -12,6 +12,7 @@ import { fileURLToPath } from 'node:url';
 import { findProgram, isNeeded, programs } from '../src/worker/system/programs.ts';
 import { missingRight } from '../test/support/ability.ts';
 import { installCompose } from '../test/support/compose.ts';
+import { installContainerd2 } from '../test/support/containerd2.ts';
 import { buildDebian13 } from '../test/support/debian13.ts';
 import { installDockerClient } from '../test/support/docker-client.ts';
 import { installMinio } from '../test/support/minio.ts';
@@ -74,6 +75,9 @@ const noCompose = withPeers ? installCompose(say) : undefined;
 if (noCompose !== undefined) say(`Docker Compose could not be had, so nothing is compared with it: ${noCompose}`);
 const noDebian13 = withPeers && missingRight() === undefined ? buildDebian13(say) : undefined;
 if (noDebian13 !== undefined) say(`Debian 13 could not be built, so the tests that need it are skipped: ${noDebian13}`);
+const withContainerd2 = process.argv.includes('containerd2') && missingRight() === undefined;
+const noContainerd2 = withContainerd2 ? installContainerd2(say) : undefined;
+if (noContainerd2 !== undefined) say(`containerd 2 could not be had, so its contract is skipped: ${noContainerd2}`);
 const noDocker = withPeers ? installDockerClient(say) : undefined;
 if (noDocker !== undefined) say(`Docker's newest client could not be had, so its tests are skipped: ${noDocker}`);
 

@@ -33,6 +33,19 @@ beforeAll(async () => {
 
 afterAll(() => host.close());
 
+if (process.env['TESTS_CONTAINERD'] === '2')
+  test('the server and its shim are those of containerd 2', async () => {
+    const { stdout } = await execute('ctr', ['--address', host.address, 'version']);
+    expect(stdout).toMatch(/^Server:\s+Version:\s+v?2\./m);
+    const controller = executor.controller(makeTask({ Command: ['sleep', '1000'], Init: true }), nothing);
+    await controller.prepare(never());
+    await controller.start(never());
+    const status = readFileSync(`/proc/${(await controller.status()).pid}/status`, 'utf8');
+    const shim = readlinkSync(`/proc/${status.match(/^PPid:\s+(\d+)/m)[1]}/exe`);
+    expect((await execute(shim, ['-v'])).stdout).toMatch(/Version:\s+v?2\./);
+    await controller.remove();
+  });
+
 const ending = new Map<string, string>();
 
 const stopFile = ({ id }: AssignedTask) => join(host.directory, 'state/tasks', id, 'stop.json');

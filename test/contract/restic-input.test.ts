@@ -9,7 +9,7 @@ import { realClock } from '../../src/lib/real.ts';
 import { runRestic } from '../../src/node/recovery/restic/process.ts';
 import { isAll } from '../support/tier.ts';
 
-test('every short input ends', { timeout: 600_000 }, async () => {
+test('every short input ends', async () => {
   const bin = mkdtempSync(join(tmpdir(), 'tsc-restic-'));
   writeFileSync(join(bin, 'restic'), '#!/bin/sh\nexec cat\n', { mode: 0o755 });
   vi.stubEnv('PATH', `${bin}${delimiter}${process.env['PATH']}`);

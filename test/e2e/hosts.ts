@@ -20,6 +20,7 @@ import { proxyFolderName } from '../../src/worker/network/proxy/index.ts';
 import { listMountsIn, mountTable } from '../../src/worker/storage/mount-table.ts';
 import { memoryFolderName } from '../../src/worker/system/memory-folder.ts';
 import { noteDaemonLog } from '../support/daemon-logs.ts';
+import { hangLimitsMs } from '../support/time-limits.ts';
 import { MachineSettings } from './machine-settings.ts';
 
 export const projectDir = fileURLToPath(new URL('../..', import.meta.url));
@@ -53,7 +54,14 @@ export function execute(
     let stderr = '';
     child.stdout.on('data', (chunk: Buffer) => (stdout += chunk.toString()));
     child.stderr.on('data', (chunk: Buffer) => (stderr += chunk.toString()));
-    const timer = setTimeout(() => child.kill('SIGKILL'), options.timeoutMs ?? hangMs);
+    const { timeoutMs = hangMs } = options;
+    const timer = setTimeout(() => {
+      stderr += `\n${[program, ...args].join(' ')}: killed, since it did not end within ${timeoutMs} ms\n`;
+      child.kill('SIGKILL');
+      // The program's own children may hold these open, and `close` would wait for them.
+      child.stdout.destroy();
+      child.stderr.destroy();
+    }, timeoutMs);
     child.on('error', reject);
     child.on('close', (code) => {
       clearTimeout(timer);
@@ -95,7 +103,7 @@ export function appearance(path: string, limitMs: number): Promise<void> {
 }
 
 /** Only guards against hangs. Benchmarks measure speed. */
-export const hangMs = 300_000;
+export const hangMs = hangLimitsMs.step;
 
 /** Resolves when the socket accepts connections. Its file appears slightly earlier. */
 function connection(path: string): Promise<true> {
