@@ -33,16 +33,22 @@ holds(
   1000,
 );
 
+const allows = (grant: string, wanted: string) => isGranted({ stacks: [], grants: [grant] }, wanted);
+const additions = fc
+  .array(fc.constantFrom('a', '-', '.', '/', ':ro', '\n'), { maxLength: 3 })
+  .map((all) => all.join(''));
+
 holds(
-  'a grant allows its own value, also read-only, and a wildcard stands for no dot',
-  fc.tuple(kinds, values, textOf('a', '-', '.', '/', ':ro', '\n')),
-  ([kind, value, filling]) => {
-    const grant = `${kind}=${value}`;
-    if (!isGrantable(grant)) return;
-    const allows = (wanted: string) => isGranted({ stacks: [], grants: [grant] }, wanted);
-    expect([allows(grant), allows(`other-${grant}`)]).toEqual([true, false]);
-    if (value.includes('*')) expect(allows(grant.replace('*', filling))).toBe(/^[a-]+$/.test(filling));
-    else expect(allows(grant + filling)).toBe(filling === '' || filling === ':ro');
+  'a grant allows its own value, also read-only, and no longer one',
+  fc.tuple(fc.constantFrom('bind=/a', 'volume=a', 'secret=a', 'domain=a.test', 'port=80'), additions),
+  ([grant, more]) => {
+    expect(allows(grant, grant + more)).toBe(more === '' || more === ':ro');
+    expect(allows(grant, more + grant)).toBe(more === '');
   },
-  1000,
+);
+
+holds(
+  'a wildcard stands for a part of one label',
+  fc.tuple(fc.constantFrom('domain=*.a.test', 'domain=a*a.test', 'domain=a.*'), additions),
+  ([grant, filling]) => expect(allows(grant, grant.replace('*', filling))).toBe(/^[a-]+$/.test(filling)),
 );

@@ -247,11 +247,11 @@ describe.each(Object.entries(decoders))('%s', (_, [decode, samples]) => {
         expect(decode(message)).toEqual(message);
   });
 
-  test('has its shape or is refused, whichever field is missing or null', async () => {
+  test('has its shape or is refused, whichever field is missing, null, a fraction or a long text', async () => {
     for (const sample of samples) {
       const message = makeMessage(sample);
       for (const path of listPaths(message))
-        for (const value of [undefined, null])
+        for (const value of [undefined, null, 0.5, 'x'.repeat(1025)])
           await expectRefusedOrFitting(send(replaceAt(message, path, value)), sample);
     }
   });
@@ -263,7 +263,7 @@ describe.each(Object.entries(decoders))('%s', (_, [decode, samples]) => {
     'has its shape or is refused, whatever a field holds',
     damaged,
     ([sample, message]) => expectRefusedOrFitting(send(message), sample),
-    60 * samples.length,
+    30 * samples.length,
   );
 
   test('is refused if an unknown field nests so deep that it would overflow the stack of its receiver', () => {

@@ -90,7 +90,11 @@ export function escapesFrom(root: string, linkTargets: readonly string[]): fc.Ar
     fc.tuple(names, fc.constantFrom(...linkTargets)).map(([name, target]) => makeMember('link', name, { target })),
     fc.tuple(names, names).map(([name, target]) => makeMember('hardLink', name, { target })),
   );
-  return fc.array(members, { minLength: 1, maxLength: 4 });
+  const throughLink = fc
+    .tuple(fc.constantFrom(...inner), fc.constantFrom(...linkTargets), fc.constantFrom('file', 'folder'))
+    .map(([name, target, type]) => [makeMember('link', name, { target }), makeMember(type, `${name}/new`)]);
+  const steps = fc.oneof({ arbitrary: members, weight: 3 }, { arbitrary: throughLink, weight: 1 });
+  return fc.array(steps, { minLength: 1, maxLength: 4 }).map((all) => all.flat());
 }
 
 /** Runs the work in a new folder, which lies so deep in a temporary one that `escapesFrom` cannot leave that. */
