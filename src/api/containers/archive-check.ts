@@ -96,7 +96,7 @@ class ArchiveCheck {
     const padded = Math.ceil(size / blockBytes) * blockBytes;
     if ('LKx'.includes(type)) {
       if (size === 0 || size > extensionBytesMax) throw broken('a name is too long');
-      // Extractors forget the first of two, and may then take the truncated name, which is not checked.
+      // Extractors forget the first of two, and may then take the unchecked, truncated name.
       if (this.#extensionTypes.includes(type)) throw broken('a file has two extended headers of one type');
       this.#extensionTypes.push(type);
       this.#extension = { type, size };
