@@ -10,6 +10,7 @@ export const linuxOnly: readonly string[] = [
   'src/worker/containerd/host/crun.test.ts',
   'src/worker/containerd/health/first-start.test.ts',
   'src/worker/containerd/health/probe-output.test.ts',
+  'src/worker/containerd/pause-guard.test.ts',
   'src/worker/logs/logs.test.ts',
   'src/worker/network/dns/names-part.test.ts',
   'src/worker/storage/drafts.test.ts',

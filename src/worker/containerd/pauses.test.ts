@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { abortable } from '../../lib/abortable.ts';
 import { silentLog } from '../../lib/log.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { Status } from './gen/containerd/task.ts';
@@ -13,7 +14,20 @@ function rig(status: Status = Status.RUNNING) {
     task.isStuck &&= isFrozen;
     return isFrozen && !task.isStuck;
   };
-  const pauses = new Pauses({ runtime, states: { list: async () => [] }, clock, log: silentLog, freeze });
+  const guards = [];
+  const startGuard = () => {
+    const { promise: ended, resolve, reject: kill } = Promise.withResolvers<void>();
+    const guard = {
+      ready: Promise.resolve(),
+      ended,
+      kill,
+      isOver: false,
+      end: () => ((guard.isOver = true), resolve()),
+    };
+    guards.push(guard);
+    return guard;
+  };
+  const pauses = new Pauses({ runtime, states: { list: async () => [] }, clock, log: silentLog, freeze, startGuard });
   /** Returns what ends the export. */
   const hold = async () => {
     const [begun, over] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
@@ -21,16 +35,28 @@ function rig(status: Status = Status.RUNNING) {
     await Promise.race([begun.promise, done]);
     return () => (over.resolve(), clock.settle(done));
   };
-  return { task, pauses, hold, signal, clock };
+  return { task, pauses, hold, signal, clock, guards };
 }
 
 test('a task with two exported volumes goes on after the last export', async () => {
-  const { task, hold } = rig();
+  const { task, hold, guards } = rig();
   const [first, second] = [await hold(), await hold()];
   await first();
   expect(task.status).toBe(Status.PAUSED);
+  expect(guards).toMatchObject([{ isOver: false }]);
   await second();
   expect(task.status).toBe(Status.RUNNING);
+  expect(guards).toMatchObject([{ isOver: true }]);
+});
+
+test('an export fails when its guard dies, and the next one gets a new guard', async () => {
+  const { task, pauses, hold, guards } = rig();
+  const failure = new AbortController();
+  const copy = () => (guards[0].kill(new Error('killed')), abortable(new Promise<void>(() => {}), failure.signal));
+  await expect(pauses.during(['t'], failure, copy)).rejects.toThrow('guards the pause has ended (killed)');
+  expect(task.status).toBe(Status.RUNNING);
+  await hold();
+  expect([task.status, guards.length]).toEqual([Status.PAUSED, 2]);
 });
 
 test('a freeze that is stuck begins anew, unless another export relies on it', async () => {

@@ -9,6 +9,7 @@ import type { Log } from '../../lib/log.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
 import { Signal } from '../../lib/signal.ts';
 import { Status } from './gen/containerd/task.ts';
+import type { PauseGuard } from './pause-guard.ts';
 import type { Runtime } from './runtime.ts';
 import type { TaskStates } from './task-state.ts';
 
@@ -19,6 +20,7 @@ interface Context {
   readonly log: Log;
   /** See `setFrozen`. */
   readonly freeze: (taskId: string, isFrozen: boolean) => boolean;
+  readonly startGuard: () => PauseGuard;
 }
 
 const freezing = { tries: 600, everyMs: 50, triesPerThaw: 20 };
@@ -34,6 +36,8 @@ export class Pauses {
   readonly #counts = new Map<string, number>();
   readonly #queues = new SerialQueues<string>();
   readonly #recovered: Promise<void>;
+  /** One guard serves all exports, from the first freeze until none is under way. */
+  #guard: PauseGuard | undefined;
 
   constructor(context: Context) {
     this.#context = context;
@@ -52,6 +56,7 @@ export class Pauses {
       this.#requests.delete(failure);
       this.#released.notify();
       for (const id of taskIds) if (!this.#mustStayPaused(id)) this.#resume(id);
+      if (this.#requests.size === 0) this.#endGuard();
     }
   }
 
@@ -99,8 +104,8 @@ export class Pauses {
   }
 
   /**
-   * Resumes all containers that no export needs paused, because an earlier daemon may have died
-   * during an export.
+   * Resumes all containers that no export needs paused, because an earlier daemon may have been
+   * killed together with its guard.
    */
   async #recover(): Promise<void> {
     for (const id of await this.#context.states.list()) if (!this.#mustStayPaused(id)) this.#resume(id);
@@ -110,11 +115,31 @@ export class Pauses {
     return [...this.#requests.values()].some((ids) => ids.includes(id));
   }
 
+  /** Starts the guard, and fails every export if it ends early: it may then have resumed tasks. */
+  #startGuard(): PauseGuard {
+    const guard = this.#context.startGuard();
+    const fail = (reason: string): void => {
+      if (this.#guard !== guard) return;
+      this.#guard = undefined;
+      const text = `the process that guards the pause has ended (${reason}): try again`;
+      for (const failure of this.#requests.keys()) failure.abort(new ClusterError('conflict', text));
+    };
+    void guard.ended.then(() => 'its input was closed', messageOf).then(fail);
+    return guard;
+  }
+
+  #endGuard(): void {
+    this.#guard?.end();
+    this.#guard = undefined;
+  }
+
   async #pause(id: string, failed: AbortSignal): Promise<void> {
     const { runtime, freeze, clock } = this.#context;
     const wasPaused = this.#paused.has(id);
     const status = wasPaused ? Status.PAUSED : ((await runtime.process(id))?.status ?? Status.STOPPED);
     if (status === Status.STOPPED || status === Status.CREATED) return;
+    this.#guard ??= this.#startGuard();
+    await abortable(this.#guard.ready, failed);
     this.#paused.add(id);
     this.#counts.set(id, (this.#counts.get(id) ?? 0) + 1);
     for (let tries = 1; tries <= freezing.tries; tries++) {

@@ -59,16 +59,30 @@ export function readCgroup(cgroupsPath: string, controller: string, one: string,
   return '';
 }
 
+/** The file that freezes a cgroup, and the values that it takes. */
+interface Freezer {
+  readonly folder: string;
+  readonly file: string;
+  readonly frozen: string;
+  readonly thawed: string;
+}
+
+/** Finds the freezer of a cgroup. Undefined: the cgroup is gone, or the kernel has no freezer. */
+export function findFreezer(cgroupsPath: string, roots = hostRoots): Freezer | undefined {
+  return roots
+    .flatMap((root) => [
+      { folder: `${root}/freezer${cgroupsPath}`, file: 'freezer.state', frozen: 'FROZEN', thawed: 'THAWED' },
+      { folder: `${root}${cgroupsPath}`, file: 'cgroup.freeze', frozen: '1', thawed: '0' },
+    ])
+    .find(({ folder, file }) => existsSync(`${folder}/${file}`));
+}
+
 /** Asks the kernel to freeze or thaw a cgroup. Returns whether all its processes are frozen now. */
 export function setFrozen(cgroupsPath: string, isFrozen: boolean): boolean {
-  for (const root of hostRoots) {
-    const [one, two] = [`${root}/freezer${cgroupsPath}/freezer.state`, `${root}${cgroupsPath}/cgroup.freeze`];
-    if (existsSync(one)) writeFileSync(one, isFrozen ? 'FROZEN' : 'THAWED');
-    else if (existsSync(two)) writeFileSync(two, isFrozen ? '1' : '0');
-    else continue;
-    return /^(FROZEN|frozen 1)$/m.test(readCgroup(cgroupsPath, 'freezer', 'freezer.state', 'cgroup.events'));
-  }
-  return false;
+  const freezer = findFreezer(cgroupsPath);
+  if (freezer === undefined) return false;
+  writeFileSync(`${freezer.folder}/${freezer.file}`, isFrozen ? freezer.frozen : freezer.thawed);
+  return /^(FROZEN|frozen 1)$/m.test(readCgroup(cgroupsPath, 'freezer', 'freezer.state', 'cgroup.events'));
 }
 
 /** Removes the containers' parent cgroup, which runc creates but never removes. */
