@@ -39,11 +39,15 @@ async function beginExport(query = ''): Promise<IncomingMessage> {
   return response;
 }
 
+const rsync = findProgram('rsync');
+const provideRsync = () =>
+  writeFileSync(join(hosts.dir, 'bin/rsync'), `#!/bin/sh\nexec ${rsync} "$@"\n`, { mode: 0o755 });
+
 beforeAll(async () => {
   hosts = await Hosts.up({ prefix: 'exp', network: '10.203.2', count: 2 });
   file = join(hosts.dir, 'data.tar');
   mkdirSync(join(hosts.dir, 'bin'));
-  writeFileSync(join(hosts.dir, 'bin/rsync'), `#!/bin/sh\nexec ${findProgram('rsync')} "$@"\n`, { mode: 0o755 });
+  provideRsync();
   vi.stubEnv('PATH', `${join(hosts.dir, 'bin')}${delimiter}${process.env['PATH']}`);
   await serveLocalImages(hosts);
   await formCluster(hosts, 1);
@@ -104,13 +108,25 @@ test('the task goes on when the client leaves, or the daemon is stopped or kille
     await exportAgain();
     const response = await beginExport();
     await hosts.host(2).stop(signal);
-    if (signal === 'SIGTERM') await expectWrites();
+    await expectWrites();
     await hosts.host(2).start();
     await expect(buffer(response)).rejects.toThrow('aborted');
     await expectWrites();
   }
   await exportAgain();
   expect(await tasks()).toMatchObject([{ id }]);
+});
+
+test('a pause outlasts a daemon that stands still', async () => {
+  const response = await beginExport();
+  const [before, pid] = [rows(), hosts.host(2).pid ?? expect.fail()];
+  process.kill(pid, 'SIGSTOP');
+  await pause(1_500);
+  const after = rows();
+  process.kill(pid, 'SIGCONT');
+  expect(after).toBe(before);
+  expect((await buffer(response)).length).toBeGreaterThan(8e6);
+  await expectWrites();
 });
 
 test('a task that has to stop ends the export, and the client learns why', async () => {
@@ -156,6 +172,19 @@ test('--replace checks the archive first, and keeps the present files, also in a
   });
   expect(await ok('volume prune --all --force')).toContain(old);
   expect(await ok('volume ls -q')).toBe('data\n');
+});
+
+test('after an import, a move replaces the old copy of an earlier move, and a prune deletes it', async () => {
+  provideRsync();
+  await ok('node update --availability active n1');
+  await ok(`volume import moved --node n1 -i ${file}`);
+  for (const node of ['n2', 'n1']) {
+    await ok(`volume move moved ${node}`);
+    await ok(`volume import --replace moved -i ${file}`);
+  }
+  expect(await ok('volume prune --force')).toContain('moved (old copy on n2)');
+  await must('cmp', [pathOn(1, 'moved/_data/big'), pathOn(2, 'data/_data/big')]);
+  await ok('node update --availability pause n1');
 });
 
 test('after its node has died, a waiting, a stopped and a new service all get their imports', async () => {

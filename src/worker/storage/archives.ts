@@ -306,8 +306,8 @@ export class Archives implements VolumeArchives {
         request.onReplaced?.(oldCopy);
       } else await rename(files, join(directory, name, '_data'));
       await records.writeUse(name, { usedBy, usedAt: clock.now() });
-      // The volume gets a new time of creation, so that `prune` does not mistake an earlier old
-      // copy for a copy of these files.
+      // The volume gets a new time of creation, so that retention keeps the last backup of the
+      // files that these replace.
       await records.write({ name, labels, ...(await records.read(name)), createdAt });
       await syncFolder(directory);
     });

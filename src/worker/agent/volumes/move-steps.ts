@@ -7,6 +7,7 @@ import { SerialQueues } from '../../../lib/serial-queue.ts';
 import type { ManagerStream, MoveStep, Pass, TaskTryout } from '../../../model/messages/node-stream.ts';
 import { isLocalVolume, type VolumeFacts } from '../../../model/volumes/volume.ts';
 import { displayName } from '../../../tasks/name.ts';
+import { hasTakenPlaceOf } from '../../../tasks/volumes/old-copies.ts';
 import type { Dependencies, Executor, NodeVolumes, Transfer, VolumeMoves } from '../../executor/port.ts';
 import { checkBinds } from './bind-watch.ts';
 
@@ -113,8 +114,10 @@ async function makeRoom(
   if (own !== undefined) {
     // The old copy of an earlier volume of this name is not overwritten, because it may be all that
     // is left of that volume.
-    if (own.mark === undefined || own.createdAt !== original.createdAt)
-      throw refused(`it has other files in a volume "${name}": see "tscluster volume ls"`);
+    if (own.mark === undefined || !hasTakenPlaceOf(original, own))
+      throw refused(
+        `it has other files in a volume "${name}": see "tscluster volume ls", and if you do not need them, run "tscluster volume rm --node NODE ${name}"`,
+      );
     if (own.mark.state === 'partial') await volumes.remove(name, own.mark.moveId, true);
   }
   const replaces = own?.mark?.state === 'old' ? own.mark.moveId : own?.mark?.replaces;
