@@ -128,6 +128,7 @@ const restrictions: Readonly<Record<string, string>> = {
   'services.*.container_name': 'as a DNS name',
   'services.*.links': 'their aliases, as DNS names',
   'services.*.volumes[].x-mount': '[`files`, `volume` or `bind`](../from-compose.md#relative-mounts)',
+  'services.*.volumes[].x-backup': '[on a bind mount](backups.md#a-database-in-a-bind-mount)',
   'networks.*.driver': '`overlay`, `macvlan`, `ipvlan`; `bridge` becomes `overlay`',
   'networks.*.ipam.driver': 'only `default`',
   'networks.*.ipam.options': 'refused',

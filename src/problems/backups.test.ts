@@ -92,6 +92,12 @@ test.each([
   ['NFS that it only reads', volume('nas', { VolumeOptions: nfs, ReadOnly: true }), 1, undefined],
   ['an anonymous volume', volume(''), 1, undefined],
   ["a host's folder", { Type: 'bind', Source: '/runs', Target: '/d' }, 1, /^mount-not-backed-up: .*\/runs/],
+  [
+    "a database's folder, which fails the runs",
+    { Type: 'bind', Source: '/pg', Target: '/var/lib/mysql' },
+    1,
+    undefined,
+  ],
   ['a socket', { Type: 'bind', Source: '/var/run/api', Target: '/d' }, 1, undefined],
 ])('whether backups cover a service with %s', async (_, mount, replicas, problem) => {
   const world = await withDb([mount], replicas);

@@ -1,11 +1,12 @@
 import { defined } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
 import { volumeBackupLabel } from '../model/backups/settings.ts';
-import type { Mount } from '../model/spec.ts';
+import { ownLabels } from '../model/services/labels.ts';
+import type { Labels, Mount } from '../model/spec.ts';
 import { oneNodeLabel } from '../model/volumes/volume.ts';
 import type { VolumeEntry, VolumeUse } from './file/document.ts';
 import { parseBytes } from './file/values.ts';
-import { type ConvertInput, scopedName, stackLabels } from './names.ts';
+import { type ConvertInput, cleanTarget, scopedName, stackLabels } from './names.ts';
 import { splitOnce } from './ports.ts';
 
 export function convertMount(use: VolumeUse, input: ConvertInput): Mount {
@@ -41,6 +42,16 @@ export function convertMount(use: VolumeUse, input: ConvertInput): Mount {
     default:
       return { ...base, ...defined({ Source: use.source }) };
   }
+}
+
+/** Returns the service's label for its binds with `x-backup: false`, since a bind has no labels. */
+export function collectBackupLabel(uses: readonly VolumeUse[]): Labels {
+  const targets = uses.filter(declinesBackup).map(({ target }) => cleanTarget(target));
+  return targets.length === 0 ? {} : { [ownLabels.noBackup.name]: targets.sort().join(',') };
+}
+
+export function declinesBackup(use: VolumeUse): boolean {
+  return String(use['x-backup']) === 'false';
 }
 
 function tmpfsParts(size: number | undefined, mode: number | undefined, flags: readonly string[] = []) {

@@ -12,7 +12,7 @@ export interface IgnoredKey {
 /** Our own keys, and where each belongs. */
 const ownKeys: Readonly<Record<string, string>> = {
   ...Object.fromEntries(Object.keys(extensions).map((key) => [key, 'directly under the service'])),
-  'x-backup': 'with false or live on a volume under the top-level volumes',
+  'x-backup': 'with false or live on a volume under the top-level volumes, or with false on a bind mount',
   'x-one-node': 'on a volume under the top-level volumes',
   'x-mount': 'on a mount in the long syntax',
 };

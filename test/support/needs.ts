@@ -15,7 +15,7 @@ const filesByProgram: Readonly<Record<string, readonly string[]>> = {
   crun: ['contract/{isolation,protections}', 'e2e/{everyday-lines,upgrade}'],
   restic: [
     'contract/restic{,-storage}',
-    'e2e/{backups,dashboard,many-files,removed-host,restore-*,schedules}',
+    'e2e/{backups,dashboard,database-binds,many-files,removed-host,restore-*,schedules}',
     tutorials,
     'apps/*',
   ],

@@ -5,6 +5,8 @@ import { humanSize, printable } from '../../lib/text.ts';
 import type { BackupJob } from '../../model/messages/backups.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
+import { renderWays } from '../output/problems.ts';
+import { getWidth } from '../output/screen.ts';
 import { createWarner } from '../output/warnings.ts';
 import { hasEndedBy, waitUntil } from '../waiting.ts';
 
@@ -54,7 +56,11 @@ export async function followJob(ctx: Context, { ID }: BackupJob, options: Follow
       throw new CliError([`Error: ${cause}`, ifCutOff].filter(Boolean).join('\n'));
     })
     .finally(erase);
-  if (job.Failures.length > 0) throw new CliError(job.Failures.map((text) => `Error: ${printable(text)}`).join('\n'));
+  if (job.Failures.length > 0) {
+    const errors = job.Failures.map((text) => `Error: ${printable(text)}`);
+    const ways = renderWays(job.Ways ?? [], getWidth(ctx.stderr) ?? Number.POSITIVE_INFINITY);
+    throw new CliError([...errors, ...ways].join('\n'));
+  }
   return { ...job, Lines: lines };
 }
 

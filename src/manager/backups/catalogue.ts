@@ -5,7 +5,7 @@
 
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import { quote } from '../../lib/text.ts';
+import { plural, quote } from '../../lib/text.ts';
 import type { RunMark, SavedClaim } from '../../model/backups/backup.ts';
 import type { Labels } from '../../model/spec.ts';
 import type { KeptOwner } from '../../model/volumes/kept.ts';
@@ -226,6 +226,11 @@ function readTagValues({ tags }: Snapshot, key: string): readonly string[] {
 
 function readTag(snapshot: Snapshot, key: string): string {
   return readTagValues(snapshot, key)[0] ?? '';
+}
+
+/** Says what a manifest's count of failures stands for, since the manifest does not name them. */
+export function describeFailed(count: number): string {
+  return `could not save ${plural(count, 'volume')}, or the images, or a database in a bind mount`;
 }
 
 export function countRemovedVolumes({ removed, hasLostImages }: Run): number {

@@ -5,7 +5,7 @@ import { readTar } from '../../lib/tar.ts';
 import { humanSize, plural } from '../../lib/text.ts';
 import { openBackup } from '../../pki/backup.ts';
 import { formatAge } from '../../volumes/backups.ts';
-import type { Part, Run } from './catalogue.ts';
+import { describeFailed, type Part, type Run } from './catalogue.ts';
 import type { BackupContext } from './context.ts';
 import { readState } from './state-archive.ts';
 
@@ -40,7 +40,7 @@ export async function check(context: BackupContext, run: Run | undefined): Promi
   });
   if (run.removed > 0)
     progress.failures.push(`the repository has lost ${plural(run.removed, 'snapshot')} of this backup`);
-  if (run.failed > 0) progress.failures.push(`its run could not save ${plural(run.failed, 'volume')}, or the images`);
+  if (run.failed > 0) progress.failures.push(`its run ${describeFailed(run.failed)}`);
   if (progress.failures.length === 0) progress.lines.push(`backup ${run.id} is whole`);
 }
 

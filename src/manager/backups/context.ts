@@ -3,13 +3,14 @@
  */
 
 import type { Clock } from '../../lib/clock.ts';
-import { defined } from '../../lib/defined.ts';
+import { defined, nonEmpty } from '../../lib/defined.ts';
 import type { Log } from '../../lib/log.ts';
 import { pollUntil } from '../../lib/poll.ts';
 import type { Random } from '../../lib/random.ts';
 import type { BackupJob } from '../../model/messages/backups.ts';
 import type { NodeReply, NodeRequest } from '../../model/messages/node-request.ts';
 import type { NodeStream } from '../../model/messages/node-stream.ts';
+import type { Way } from '../../model/problem.ts';
 import type { Store } from '../store/port.ts';
 import type { Repository } from './repository.ts';
 
@@ -61,6 +62,7 @@ export class Progress {
   readonly lines: string[] = [];
   readonly warnings: string[] = [];
   readonly failures: string[] = [];
+  readonly ways: Way[] = [];
   readonly services = new Set<string>();
   readonly slots = new Set<string>();
   refusal: string | undefined;
@@ -102,6 +104,7 @@ export class Progress {
       Lines: this.lines.slice(from),
       Warnings: [...this.warnings],
       Failures: [...this.failures],
+      ...nonEmpty({ Ways: [...this.ways] }),
       Services: [...this.services],
       Slots: [...this.slots],
       ...defined({ Step: this.isOver || !this.#step ? undefined : { ...this.#step }, Refusal: this.refusal }),

@@ -1,5 +1,7 @@
 /** What the API says of scheduled backups. */
 
+import type { Way } from '../problem.ts';
+
 /** Work of the leader on the repository. */
 export type BackupRequest =
   | { readonly kind: 'run' | 'check' }
@@ -27,6 +29,8 @@ export interface BackupJob {
   readonly Warnings: readonly string[];
   /** The job has failed, unless this list is empty. */
   readonly Failures: readonly string[];
+  /** What ends the failures that another try would repeat. Absent: there are none. */
+  readonly Ways?: readonly Way[];
   /** Why a restore needs `force`. The restore has then changed nothing. */
   readonly Refusal?: string;
   /** The names of the services that a restore has given all their volumes. */
@@ -41,7 +45,7 @@ export interface BackupRun {
   readonly CreatedAt: string;
   /** The size of all archives of the run, before restic removes duplicates. */
   readonly Size: number;
-  /** How many volumes the run could not save. The images together count as one more. */
+  /** How many volumes and databases' binds the run has not saved. All images count as one. */
   readonly Failed: number;
   /** What the run saved and the repository no longer has. Absent: nothing. */
   readonly Removed?: { readonly Volumes: number; readonly Images: boolean };

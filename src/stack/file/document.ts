@@ -104,6 +104,7 @@ export type MountKind = (typeof mountKinds)[number];
 
 export interface VolumeUse {
   readonly 'x-mount'?: MountKind;
+  readonly 'x-backup'?: boolean | string;
   readonly type: string;
   readonly source?: string;
   readonly target: string;

@@ -277,6 +277,8 @@ function volumeUse(value: unknown, paths: PathResolver): VolumeUse {
   const { type, source, target = '', tmpfs, ...rest } = value;
   if (type === 'bind' && (source ?? '') === '') throw invalid('a bind mount needs a source');
   if (type !== 'bind' && 'x-mount' in rest) throw invalid('x-mount is for a path: write "type: bind" beside it');
+  if (type !== 'bind' && 'x-backup' in rest)
+    throw invalid('x-backup on a mount is for "type: bind": for a volume, write it under the top-level volumes');
   const size = isRecord(tmpfs) && tmpfs['size'] !== undefined ? { size: parseBytes(String(tmpfs['size'])) } : {};
   return {
     ...rest,

@@ -1,10 +1,12 @@
 /** Replaces the bind mounts of a plan by what their sources have become. Pure. */
 
 import { nonEmpty } from '../../lib/defined.ts';
+import { volumeBackupLabel } from '../../model/backups/settings.ts';
 import { packedLabel, packedMode } from '../../model/services/packed-files.ts';
 import type { Mount } from '../../model/spec.ts';
 import { oneNodeLabel } from '../../model/volumes/volume.ts';
 import type { PlannedMount, ServicePlan, StackPlan } from '../convert.ts';
+import { declinesBackup } from '../convert-mount.ts';
 import { cleanTarget, stackLabels } from '../names.ts';
 import type { Choice, Content } from './choose.ts';
 import type { MountSource } from './sources.ts';
@@ -54,7 +56,8 @@ function replaced(stack: string, service: ServicePlan, find: (mount: Mount) => S
     }
     const { kind, source, why, boundAt = mount.Source ?? '' } = found;
     const { BindOptions: _, ...common } = mount;
-    const Labels = stackLabels(stack, { [oneNodeLabel.name]: 'true' });
+    const backup = source.uses.some(({ use }) => declinesBackup(use)) && { [volumeBackupLabel.name]: 'false' };
+    const Labels = stackLabels(stack, { [oneNodeLabel.name]: 'true', ...backup });
     const File = { Name: cleanTarget(mount.Target), UID: '0', GID: '0', Mode: packedMode };
     if (kind === 'files') Secrets.push({ File, SecretID: '', SecretName: source.name });
     else if (kind === 'volume')
