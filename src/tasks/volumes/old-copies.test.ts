@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { importUser } from '../../model/volumes/volume.ts';
+import { addUse, earlierUsesMax, importUser, listUses } from '../../model/volumes/volume.ts';
 import { hasTakenPlaceOf } from './old-copies.ts';
 
 const stamp = (generation: number, lineage = 'main') => ({ lineage, generation });
@@ -17,4 +17,11 @@ test.each([
 ])('whether an old copy may go for %s', (_, current, mayGo) => {
   const old = { createdAt: 10, stamp: stamp(5), mark: { state: 'old', moveId: 'm' } };
   expect(hasTakenPlaceOf({ usedBy: 'db.1', usedAt: 30, ...current }, old)).toBe(mayGo);
+});
+
+test('an import still counts after many more slots have used the volume', () => {
+  const users = ['db.1', importUser, ...Array.from({ length: 3 * earlierUsesMax }, (_, at) => `web.${at}`)];
+  const uses = users.reduce((before, usedBy, usedAt) => addUse({ usedBy, usedAt }, before), undefined);
+  expect(listUses(uses)).toHaveLength(earlierUsesMax + 1);
+  expect(hasTakenPlaceOf({ createdAt: 20, ...uses }, { createdAt: 10 })).toBe(true);
 });
