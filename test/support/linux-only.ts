@@ -10,6 +10,7 @@ export const linuxOnly: readonly string[] = [
   'src/worker/containerd/host/crun.test.ts',
   'src/worker/containerd/health/first-start.test.ts',
   'src/worker/containerd/health/probe-output.test.ts',
+  'src/worker/containerd/pause-guard.test.ts',
   'src/worker/logs/logs.test.ts',
   'src/worker/network/dns/names-part.test.ts',
   'src/worker/storage/drafts.test.ts',
@@ -23,8 +24,13 @@ export const linuxOnly: readonly string[] = [
   'src/rpc/rpc.test.ts',
   'src/worker/network/dns/server.test.ts',
   'src/worker/network/host/port-claims.test.ts',
+  // They write names of files that are not UTF-8.
+  'src/node/copy/unpack.test.ts',
+  'src/worker/storage/packed-files.properties.test.ts',
+  'src/worker/storage/unsearched-volumes.test.ts',
   // They need /dev/full, setsid, GNU tar or dpkg.
   'src/api/containers/archive-check.test.ts',
+  'src/api/containers/archive-check.properties.test.ts',
   'src/cli/install/scripts.test.ts',
   'src/cli/volume/archives.test.ts',
   'src/lib/tar.test.ts',
