@@ -3,7 +3,6 @@
  * rises: the compiler then names each use.
  */
 
-import { commonKinds } from './kinds.ts';
 import { listSecretVariables, secretVariablesKind } from './services/secret-variables.ts';
 import type { Change } from './view.ts';
 import { keptKind } from './volumes/kept.ts';
@@ -14,8 +13,6 @@ export const forLastRelease = {
    * for the files of a bind.
    */
   description: { admitsOwnPorts: true, checksBinds: true },
-  /** What a converted cluster notes in its `kinds`. */
-  notedKinds: commonKinds,
   /**
    * Lists the kinds in a change that it expects in `kinds` of the cluster. Its leader adds a
    * missing one at the next write that has it, and refuses that write while a new manager has not

@@ -286,6 +286,7 @@ describe("RabbitMQ's hostname", () => {
     await scene.edit('task', id, ({ spec }) => ({ spec: unnamed(spec) }));
     await scene.update('app_mq', '--label-add a=b');
     expect(scene.found('data-at-risk').text).toContain(`give it the hostname "${id.slice(0, 12)}"`);
+    await scene.edit('cluster', scene.view.cluster().id, () => ({ convertedUpTo: 2 }));
     scene.world.leader().crash();
     await scene.world.pass(15_000);
 

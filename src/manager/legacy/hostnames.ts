@@ -10,10 +10,7 @@ import { getDefaultHostname } from '../../tasks/name.ts';
 import { hasContainer, isLive } from '../../tasks/task.ts';
 import type { Store, Transaction } from '../store/port.ts';
 
-/**
- * Gives each service whose data depends on its hostname that of its last task. Every new leader
- * does this, since a leader of the last release may have stored such a service meanwhile.
- */
+/** Gives each service whose data depends on its hostname that of its last task. */
 export async function adoptHostnames(store: Store): Promise<void> {
   const services = [...store.view.list('service')].filter(({ spec }) => describeHostnameRisk(spec) !== undefined);
   if (services.length > 0) await store.batch(services, (tx, { id }) => adopt(tx, tx.get('service', id)));

@@ -1,9 +1,6 @@
 import { expect, test } from 'vitest';
 import { defaultClusterSpec } from '../../model/defaults.ts';
-import { commonKinds } from '../../model/kinds.ts';
 import { TaskState } from '../../model/task-state.ts';
-import { memoryDescription } from '../../worker/executor/memory.ts';
-import { newNode } from '../ca/ca.ts';
 import { taskDraft } from '../dispatcher/testing/cluster.ts';
 import { createStore } from '../store/store.ts';
 import { migrateStore, migrationCount } from './migrate.ts';
@@ -40,18 +37,6 @@ test('the next leader converts nothing, and writes nothing', async () => {
   const { version } = store.view;
   await migrateStore(store);
   expect([reasonOf('t2'), store.view.version]).toEqual([undefined, version]);
-});
-
-test.each([
-  ['all kinds, which a leader of the last release needs', commonKinds, commonKinds],
-  ['no kind at which one of its managers would stop', ['node', 'routes'], ['node', 'routes']],
-])('the cluster notes %s', async (_, reads, noted) => {
-  const { store } = await openStore({ kinds: ['routes'] });
-  await store.transact((tx) =>
-    tx.create('node', { ...newNode('m', 'manager', 'active', 0), description: { ...memoryDescription, reads } }),
-  );
-  await migrateStore(store);
-  expect(store.view.cluster()?.kinds?.toSorted()).toEqual(noted.toSorted());
 });
 
 test('a restored state is converted again', async () => {

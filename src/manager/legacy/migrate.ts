@@ -1,14 +1,18 @@
 /** Brings what earlier releases have stored to today's form, once for each cluster. */
 
-import { listManagersBehind } from '../../model/kinds.ts';
-import { forLastRelease } from '../../model/last-release.ts';
 import type { Store } from '../store/port.ts';
 import { deriveClaims } from './claims.ts';
+import { adoptHostnames } from './hostnames.ts';
 import { convertKeptVolumes } from './kept-volumes.ts';
 import { convertObjects } from './objects.ts';
 
 /** The list only grows at its end, since clusters store how many of its steps they have had. */
-const migrations: readonly ((store: Store) => Promise<void>)[] = [convertObjects, deriveClaims, convertKeptVolumes];
+const migrations: readonly ((store: Store) => Promise<void>)[] = [
+  convertObjects,
+  deriveClaims,
+  adoptHostnames,
+  convertKeptVolumes,
+];
 
 /** The `convertedUpTo` of a cluster that needs no migration. */
 export const migrationCount = migrations.length;
@@ -24,10 +28,6 @@ export async function migrateStore(store: Store): Promise<void> {
   for (const migrate of migrations.slice(done)) await migrate(store);
   await store.transact((tx) => {
     const cluster = tx.cluster();
-    if (cluster === undefined) return;
-    // A manager would stop at a name that it does not know, and its tasks would start elsewhere.
-    const readByAll = forLastRelease.notedKinds.filter((kind) => listManagersBehind(tx, kind).length === 0);
-    const kinds = [...new Set([...(cluster.kinds ?? []), ...readByAll])];
-    tx.update('cluster', { ...cluster, kinds, convertedUpTo: migrationCount });
+    if (cluster !== undefined) tx.update('cluster', { ...cluster, convertedUpTo: migrationCount });
   });
 }
