@@ -1,5 +1,5 @@
 /** A real PostgreSQL in a bind mount fails the backups, until the printed commands have moved it. */
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { pushImage } from '../fixtures/images.ts';
@@ -62,6 +62,22 @@ describe.skipIf(lacks('restic') || lacks('pg_ctlcluster'))('a database in a fold
     await ok('node update --availability pause n1');
   });
   afterAll(() => site?.down());
+
+  test('moves into a volume of its stack', async () => {
+    const write = (mount: string, more = '') =>
+      writeFileSync(
+        join(site.hosts.dir, 'compose.yaml'),
+        `services:\n  db:\n    image: own/db:1\n    deploy: { update_config: { monitor: 1s } }\n    volumes:\n      ${mount}\n${more}`,
+      );
+    write(`- ${makeFolder('shop')}:${target}`);
+    await follow(['tscluster stack deploy shop']);
+    const { stderr, commands } = await failBackup('shop_db');
+    const [, mount, key] = /write "(.*?)" in place of the bind mount, add "(.*?)" under/.exec(stderr);
+    await follow(commands.slice(0, 2));
+    write(mount, `volumes:\n  ${key}\n`);
+    await follow(commands.slice(2));
+    await expectRowsInBackup('shop_db');
+  });
 
   test('moves into a volume of a single service', async () => {
     const mount = `type=bind,source=${makeFolder("shop's rows")},target=${target}`;
