@@ -13,6 +13,7 @@ import { findMountOver } from '../model/volumes/database-servers.ts';
 import type { KeptFor } from '../model/volumes/kept.ts';
 import { isNamedVolume, listUses, type ReportedVolume } from '../model/volumes/volume.ts';
 import { parseSlot } from '../tasks/name.ts';
+import { findStoredHome } from '../tasks/volumes/binds.ts';
 import { expandForService, isDefined } from '../tasks/volumes/volumes.ts';
 import { listInheritedVolumes, readRepository } from './kept.ts';
 import { compareLayouts, compileSource, type Former, isMounted, type LeftPlace, readLayout } from './left-data.ts';
@@ -23,7 +24,9 @@ export function listLeftByCreation(view: ClusterView, spec: ServiceSpec): readon
   const successor = { spec, keptVolumes };
   const kept = keptVolumes.length === 0 ? [] : compareLayouts(view, imagineRemoved(view, spec, keptVolumes), successor);
   // Outside a stack, a name that is used again says nothing of the volumes that go with it.
-  return spec.Labels[stackLabel] === undefined ? kept : [...kept, ...listFormerVolumes(view, successor)];
+  return spec.Labels[stackLabel] === undefined
+    ? kept
+    : [...kept, ...listFormerVolumes(view, successor), ...listFormerBinds(view, successor)];
 }
 
 /**
@@ -104,6 +107,36 @@ function listFormerVolumes(view: ClusterView, successor: Former): readonly LeftP
         ...(isHandedOver && { isHandedOver }),
       };
     });
+}
+
+/**
+ * Lists the binds in which a removed service of this name had files, if the new one has none of
+ * them, and no volume that a node has.
+ */
+function listFormerBinds(view: ClusterView, successor: Former): readonly LeftPlace[] {
+  const { spec } = successor;
+  const { filled = [] } = (ownLabels.sticky.read(spec.Labels) && findStoredHome(view, spec.Name)) || {};
+  if (filled.length === 0) return [];
+  const { mounts, folder } = readLayout(view, successor, 1);
+  const data = mounts.filter(isDataMount);
+  const hasFormer = mounts.some(({ Source = '' }) => filled.includes(Source));
+  if (hasFormer || data.some((one) => one.Type === 'volume' && !isNewVolume(view, spec, one))) return [];
+  const next = folder === undefined ? data[0] : findMountOver(data, folder);
+  const path = next?.Target ?? folder ?? unknownPath;
+  // The record also has the sources of earlier specs, and those of the last one come last.
+  return filled.slice(-1).map((Source): LeftPlace => {
+    const current = { Type: 'bind', Source, Target: unknownPath };
+    const isHandedOver = isMounted(view, current, [spec.Name]);
+    return {
+      former: { spec },
+      spec,
+      slot: 1,
+      current,
+      path,
+      ...defined({ next }),
+      ...(isHandedOver && { isHandedOver }),
+    };
+  });
 }
 
 /** Lists the volumes that the nodes report as used by a service of this name. */

@@ -112,6 +112,8 @@ function describeKeeping(left: LeftData, isFromFile: boolean, isNew: boolean): s
     const mount = `--mount${isNew ? '' : '-add'} ${shellArgument(`source=${Source},target=${Target}`)}`;
     return `give ${mount} in place of any other mount there`;
   }
+  if (left.current.Type === 'bind')
+    return `write "${Source}:${Target}" under the service's volumes, as the only mount there`;
   const key = Source.replace(/[^\w.-]+/g, '-');
   const entry = `${key}: { name: ${JSON.stringify(Source)}, external: true }`;
   const where =
