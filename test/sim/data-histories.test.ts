@@ -31,3 +31,14 @@ test('a VOLUME with code follows its image, although the volume above it has a c
   });
   expect(tokens.running.map((one) => one.read(one.codePlaces[1]))).toEqual(['site:filled-2']);
 });
+
+test.each([
+  ['a tmpfs', { type: 'tmpfs' }],
+  ['a read-only volume', { ...volume('d'), isReadOnly: true }],
+])("a database's VOLUME is kept below %s", async (_, above) => {
+  const { tokens } = await playScript({
+    first: { image: 'postgres:17', mounts: [{ ...above, target: '/var/lib/postgresql' }] },
+    steps: [change({ image: 'postgres:17.1' })],
+  });
+  expect(tokens.handovers).toBe(1);
+});
