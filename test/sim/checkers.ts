@@ -93,6 +93,7 @@ export class Checkers {
     const isReaping = commit.events.some(({ table, after }) => table === 'task' && after === undefined);
     if (!commit.events.every((event) => (isReaping || event.table !== 'service') && clearsAway(event)))
       this.#newestWork = commit.version;
+    this.#noteNewSpecs(commit.events);
     this.#addresses.committed(commit.events);
     this.#doubles.committed(commit.events);
     this.#releases.committed(commit.events, view);
@@ -237,6 +238,15 @@ export class Checkers {
     if (world.msSinceRecovery > recoveryLimitMs) return false;
     const nodes = [...(world.leader()?.process?.store.view.list('node') ?? [])];
     return nodes.some(({ id, status }) => status.state === 'ready' && !world.agents.some(({ name }) => name === id));
+  }
+
+  /** Each new spec begins another handover, so several in a row may keep a slot doubled for longer. */
+  #noteNewSpecs(events: readonly ChangeEvent[]): void {
+    for (const { table, before, after } of events) {
+      if (table !== 'service' || after === undefined || before?.specVersion === after.specVersion) continue;
+      for (const slot of this.#doubleSince.keys())
+        if (slot.startsWith(`${after.spec.Name}.`)) this.#doubleSince.delete(slot);
+    }
   }
 
   /** A slot may run twice while a node is unreachable, but not for long after the cluster heals. */
