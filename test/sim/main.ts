@@ -79,9 +79,10 @@ async function playAll(): Promise<void> {
 }
 
 function printFamilies(results: ReadonlyMap<number, Result>): void {
-  const findings = [...results].flatMap(([seed, { kind, poorAdvice, overlaps }]) => {
+  const findings = [...results].flatMap(([seed, { kind, poorAdvice, overlaps, hasHiddenFiles }]) => {
     const titles = new Set(poorAdvice.map(({ family }) => `poor advice [${family}]`));
     if (kind !== undefined) titles.add(`failed [${kind}]`);
+    if (hasHiddenFiles) titles.add('known limit [a filled VOLUME hides files]');
     if (values.overlaps) for (const pair of overlaps) titles.add(`overlap [${pair}]`);
     return [...titles].map((title) => ({ title, seed }));
   });

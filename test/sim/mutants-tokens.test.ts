@@ -16,7 +16,7 @@ import * as kept from '../../src/volumes/kept.ts';
 import * as leftFiles from '../../src/volumes/left-files.ts';
 import { postgresFolder, siteFolder } from './operator/data/applications.ts';
 import { serviceNames, stacks } from './operator/data/commands.ts';
-import { bind, change, playScript, type Script, volume } from './operator/data/script.ts';
+import { bind, change, playScript, type Script, type Step, volume } from './operator/data/script.ts';
 
 afterEach(() => void vi.restoreAllMocks());
 
@@ -59,7 +59,7 @@ const uploads = `${siteFolder}/uploads`;
 
 interface Mutant extends Script {
   readonly name: string;
-  mutate(): unknown;
+  readonly mutate: Step;
   readonly complaint: RegExp;
 }
 
@@ -190,6 +190,21 @@ const mutants: readonly Mutant[] = [
     first: { image: 'site:empty-above' },
     mutate: () => wrap(mounts, 'planMounts', (real, layout) => real(layout).map(({ within: _, ...one }) => one)),
     steps: [change({ image: 'site:empty-1' })],
+    complaint: /^covers: /,
+  },
+  {
+    name: "rule 6: a new image's filled VOLUME that also deletes the files which it hides",
+    first: { mounts: [volume('d', '/srv')], writes: 'at the stop' },
+    mutate: (_, { agents }) => {
+      for (const { volumes, programs } of agents) {
+        const started = programs.started.bind(programs);
+        programs.started = (task) => {
+          if (task.spec.ContainerSpec.Image === 'site:filled-1') volumes.disk.contents.delete('shop_d');
+          started(task);
+        };
+      }
+    },
+    steps: [(commands) => commands.act('restart'), change({ image: 'site:filled-1' })],
     complaint: /^covers: /,
   },
   {

@@ -9,6 +9,8 @@ export interface Result {
   /** Of the invariant that has failed. */
   readonly kind: string | undefined;
   readonly poorAdvice: readonly PoorAdvice[];
+  /** It has met the known limit of a new image's filled `VOLUME`. */
+  readonly hasHiddenFiles?: boolean;
   /** The pairs of operations that have overlapped. */
   readonly overlaps: readonly string[];
 }
@@ -45,7 +47,7 @@ export async function play(seed: number, given: PlayOptions = {}): Promise<Resul
   const replay = `npm run sim -- --seed ${seed}${isDataOnly ? ' --data' : isStrict ? ' --strict' : ''} --trace`;
   const failure = error && `seed ${seed} failed [${error.kind}] ${error.message}\n  replay: ${replay}`;
   const overlaps = [...(world.operator?.overlaps.seen ?? [])].map((pair) => pair.join(' and '));
-  return { failure, kind: error?.kind, poorAdvice, overlaps };
+  return { failure, kind: error?.kind, poorAdvice, overlaps, hasHiddenFiles: world.tokens.hasHiddenFiles };
 }
 
 function toFailure(error: unknown): SimulationFailure {

@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { findPathBelow } from '../../../../src/worker/executor/memory-files.ts';
-import { listFiles, type Release } from './applications.ts';
+import { imageVolumes, listFiles, type Release } from './applications.ts';
 import type { Container, Place } from './container.ts';
 
 /** The last token in one of the application's files. */
@@ -58,6 +58,15 @@ export function findExcuse(debt: Debt, { place, changes, isUnwritten }: Miss): s
     return 'the operator has bound a folder with files in its place';
   const isCovered = (place.kind === 'scratch' || place.isReadOnly) && findPathBelow(debt.place.target, place.target);
   return isCovered && changes.length > 0 ? 'the operator has put a tmpfs or a read-only volume below' : undefined;
+}
+
+/**
+ * Whether the operator has sent a new image that has files of its own in the `VOLUME` at `place`,
+ * and the token is still there below it. Leaving that volume out would run the old image's files.
+ */
+export function isHiddenByImage({ token, holder, place: earlier }: Debt, { image }: Release, place: Place): boolean {
+  const isFilled = Boolean(imageVolumes.get(image)?.[place.target]);
+  return isFilled && image !== holder.release.image && holder.read(earlier).includes(token);
 }
 
 function leadsElsewhere({ holder: { release: before }, isFilled }: Debt, after: Release): boolean {

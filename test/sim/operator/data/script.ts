@@ -7,7 +7,7 @@ import { makeSmallWorld, runAlone } from './alone.ts';
 import { type DrawnMount, type Release, siteFolder } from './applications.ts';
 import { DataCommands, type Edit, type Manner, serviceNames } from './commands.ts';
 
-type Step = (commands: DataCommands, world: World) => unknown;
+export type Step = (commands: DataCommands, world: World) => unknown;
 
 export interface Script {
   /** The first deploy, as far as it is no site without mounts that writes from its start. */

@@ -16,7 +16,7 @@ import type { AgentHost } from '../../agent-host.ts';
 import type { World } from '../../world.ts';
 import { type Release, writesTokens } from './applications.ts';
 import { Container, type Place } from './container.ts';
-import { type Change, type Debt, findExcuse, followsImage } from './excuses.ts';
+import { type Change, type Debt, findExcuse, followsImage, isHiddenByImage } from './excuses.ts';
 import { numberVariable, type StackFile, stackLabel, stickyLabel } from './requests.ts';
 
 const never = Number.POSITIVE_INFINITY;
@@ -44,6 +44,8 @@ export class Tokens {
   expectsRollback = false;
   /** How often a container has found a token of an earlier one. */
   handovers = 0;
+  /** A new image's filled `VOLUME` has hidden a token, which is a known limit. */
+  hasHiddenFiles = false;
   /** The time of the last first write to a place. */
   lastFirstWriteAt = -never;
   readonly #world: World;
@@ -262,7 +264,10 @@ export class Tokens {
     const miss = { place, changes: changes.slice(own + 1, end + 1), isUnwritten: isCovered || hasReturned };
     const excuse = this.#findMishap(debt) ?? findExcuse(debt, miss);
     const text = `${container.name} lacks ${token}of ${holder.name} in ${debt.place.source}`;
-    if (excuse === undefined) this.#world.violate({ invariant: isCovered ? 'covers' : 'forgets', text });
+    if (excuse === undefined && isCovered && isHiddenByImage(debt, container.release, place)) {
+      this.hasHiddenFiles = true;
+      this.#world.trace(`${text}: its new image has files in a VOLUME there`);
+    } else if (excuse === undefined) this.#world.violate({ invariant: isCovered ? 'covers' : 'forgets', text });
     else this.#world.trace(`${text}: ${excuse}`);
     return false;
   }
