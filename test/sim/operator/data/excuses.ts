@@ -47,9 +47,12 @@ export interface Miss {
 }
 
 export function findExcuse(debt: Debt, { place, changes, isUnwritten }: Miss): string | undefined {
-  const moves = changes.filter(({ release }) => leadsElsewhere(debt, release));
+  const moves = changes.filter(({ release }) => leadsElsewhere(debt, debt.holder.release, release));
   if (changes.some(({ leaves }) => leaves.has(debt.place.source))) return 'a command has named its volume';
-  if (moves.some(({ kind }) => kind === 'rollback')) return 'a rollback has asked for another image or mount';
+  const movesItself = (one: Change) =>
+    leadsElsewhere(debt, (changes[changes.indexOf(one) - 1] ?? debt.holder).release, one.release);
+  if (moves.some((one) => one.kind === 'rollback' && movesItself(one)))
+    return 'a rollback has asked for another image or mount';
   const others = changes.filter(({ kind }) => kind === 'creation' || isUnwritten);
   if ([...moves, ...others].some(({ sentAt }) => sentAt < debt.knownAt))
     return 'the first write has followed the verdict';
@@ -69,7 +72,7 @@ export function isHiddenByImage({ token, holder, place: earlier }: Debt, { image
   return isFilled && image !== holder.release.image && holder.read(earlier).includes(token);
 }
 
-function leadsElsewhere({ holder: { release: before }, isFilled }: Debt, after: Release): boolean {
+function leadsElsewhere({ isFilled }: Debt, before: Release, after: Release): boolean {
   const getLayout = (one: Release) => [one.name, one.mounts, listFiles(one), isFilled && one.image];
   return !isDeepStrictEqual(getLayout(before), getLayout(after));
 }
