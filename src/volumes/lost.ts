@@ -5,7 +5,7 @@
 
 import type { BackupRecord, SavedClaim } from '../model/backups/backup.ts';
 import type { ClusterView } from '../model/view.ts';
-import { findPresentCopy, listBackupRecords } from './backups.ts';
+import { findPresentCopy, listBackupRecords } from './backups/backups.ts';
 import { findRecordedCopy, listRecordedConsumers } from './claims.ts';
 import { getFailoverDelayMs, type VolumeConsumer } from './consumers.ts';
 import { findHome } from './home.ts';

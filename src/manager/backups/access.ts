@@ -9,7 +9,7 @@ import { type BackupRun, type ClusterBackups, openLimitMs } from '../../model/me
 import type { ClusterView } from '../../model/view.ts';
 import type { Dialer } from '../../rpc/port.ts';
 import { getHostname } from '../../tasks/name.ts';
-import { warnOfOtherBackups } from '../../volumes/other-backups.ts';
+import { warnOfOtherBackups } from '../../volumes/backups/other-backups.ts';
 import type { Consensus } from '../consensus.ts';
 import { listRunDocuments } from './documents.ts';
 import type { Repository } from './repository.ts';

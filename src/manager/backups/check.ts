@@ -4,7 +4,7 @@ import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { readTar } from '../../lib/tar.ts';
 import { humanSize, plural } from '../../lib/text.ts';
 import { openBackup } from '../../pki/backup.ts';
-import { formatAge } from '../../volumes/backups.ts';
+import { formatAge } from '../../volumes/backups/backups.ts';
 import { describeFailed, type Part, type Run } from './catalogue.ts';
 import type { BackupContext } from './context.ts';
 import { readState } from './state-archive.ts';

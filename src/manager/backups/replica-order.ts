@@ -9,7 +9,7 @@ import { isJobSpec } from '../../model/services/job.ts';
 import { isStopped } from '../../model/services/stopped.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hasContainer, isLiveOn } from '../../tasks/task.ts';
-import { listRestoredOwners } from '../../volumes/backups.ts';
+import { listRestoredOwners } from '../../volumes/backups/backups.ts';
 import type { VolumeConsumer } from '../../volumes/consumers.ts';
 import type { SavedVolume } from './catalogue.ts';
 import { type BackupContext, waitUntil } from './context.ts';

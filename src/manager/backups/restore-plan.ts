@@ -24,7 +24,7 @@ import {
   formatAge,
   listBackupRecords,
   listRestoredOwners,
-} from '../../volumes/backups.ts';
+} from '../../volumes/backups/backups.ts';
 import { isOutOfReach, listClaimedCopies, listOwners, type VolumeCopy } from '../../volumes/claims.ts';
 import { mayLiveOn } from '../../volumes/consumers.ts';
 import { listOwningSlots } from '../../volumes/data-notes.ts';

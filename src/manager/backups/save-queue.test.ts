@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { listGroupsToSave } from '../../volumes/backups.ts';
+import { listGroupsToSave } from '../../volumes/backups/backups.ts';
 import { SaveQueue } from './save-queue.ts';
 
 /** A node with a claim for each volume, given as its slots. */

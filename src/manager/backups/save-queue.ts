@@ -2,8 +2,8 @@
 
 import type { Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { formGroupToSave } from '../../volumes/backups.ts';
-import { orderGroupsToSave, type SaveGroup } from '../../volumes/stack-backups.ts';
+import { formGroupToSave } from '../../volumes/backups/backups.ts';
+import { orderGroupsToSave, type SaveGroup } from '../../volumes/backups/stack-backups.ts';
 
 /** Why a later try may succeed. */
 export interface Obstacle {

@@ -35,7 +35,7 @@ import { findRestartRefusal } from '../../scheduler/index.ts';
 import { acceptsLeave } from '../../tasks/leave.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { isWanted } from '../../tasks/task.ts';
-import { findPresentCopy, findUsableCopy } from '../../volumes/backups.ts';
+import { findPresentCopy, findUsableCopy } from '../../volumes/backups/backups.ts';
 import { warnOfCutOffTasks } from '../../volumes/given-up.ts';
 import { warnOfUnmountedVolume } from '../../volumes/kept-changes.ts';
 import { findReported } from '../../volumes/moves.ts';

@@ -9,7 +9,7 @@ import { getBackupSecretName } from '../../model/backups/restic-env.ts';
 import { sameSpec } from '../../model/equal.ts';
 import type { Node } from '../../model/objects.ts';
 import type { Claim } from '../../model/volumes/claim.ts';
-import { findBackupRecord, findPresentCopy, listBackupRecords } from '../../volumes/backups.ts';
+import { findBackupRecord, findPresentCopy, listBackupRecords } from '../../volumes/backups/backups.ts';
 import { getCopy } from '../../volumes/claims.ts';
 import type { Transaction } from '../store/port.ts';
 import { drawStamp, forgetLostClaims, putClaim, transferClaim } from './claims.ts';

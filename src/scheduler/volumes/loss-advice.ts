@@ -13,7 +13,7 @@ import { isJobSpec } from '../../model/services/job.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { adviseAfterRemoval, adviseOnReturn, adviseOnSilentNodes } from '../../tasks/node-removal.ts';
-import { findBackupRecord, findUsableCopy, offerRestore, predatesBackup } from '../../volumes/backups.ts';
+import { findBackupRecord, findUsableCopy, offerRestore, predatesBackup } from '../../volumes/backups/backups.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
 import { findLostClaim, getCopy, getStamp, isOutOfReach, listCopies, listOwners } from '../../volumes/claims.ts';
 import type { VolumeConsumer } from '../../volumes/consumers.ts';

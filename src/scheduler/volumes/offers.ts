@@ -12,7 +12,7 @@ import { listUnmetConstraints, nodeValue, quoteConstraint, readConstraints } fro
 import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf, nodeReference } from '../../tasks/name.ts';
 import { isKept, isOnNode } from '../../tasks/task.ts';
-import { findUsableCopy } from '../../volumes/backups.ts';
+import { findUsableCopy } from '../../volumes/backups/backups.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
 import type { VolumeConsumer } from '../../volumes/consumers.ts';
 import { usesAny } from '../../volumes/moves.ts';

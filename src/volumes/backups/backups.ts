@@ -1,21 +1,21 @@
 /** Which copies a run saves, and which copy a backup belongs to. Pure. */
 
-import { listed } from '../lib/listed.ts';
-import type { BackupRecord, SavedClaim } from '../model/backups/backup.ts';
-import { volumeBackupLabel } from '../model/backups/settings.ts';
-import type { Node } from '../model/objects.ts';
-import { type Advice, markLossy, offerCommand } from '../model/problem-text.ts';
-import type { Labels } from '../model/spec.ts';
-import { humanDuration } from '../model/values/duration.ts';
-import type { ClusterView } from '../model/view.ts';
-import type { Claim } from '../model/volumes/claim.ts';
-import { importUser } from '../model/volumes/volume.ts';
-import { listMounts } from '../tasks/volumes/volumes.ts';
-import type { VolumeCopy } from './claims.ts';
-import { getCopy, hasFiles, isOutOfReach, listConsumers, listCopies, listRecordedConsumers } from './claims.ts';
-import type { VolumeConsumer } from './consumers.ts';
-import { findHome } from './home.ts';
-import { compareCopies, listLatest } from './order.ts';
+import { listed } from '../../lib/listed.ts';
+import type { BackupRecord, SavedClaim } from '../../model/backups/backup.ts';
+import { volumeBackupLabel } from '../../model/backups/settings.ts';
+import type { Node } from '../../model/objects.ts';
+import { type Advice, markLossy, offerCommand } from '../../model/problem-text.ts';
+import type { Labels } from '../../model/spec.ts';
+import { humanDuration } from '../../model/values/duration.ts';
+import type { ClusterView } from '../../model/view.ts';
+import type { Claim } from '../../model/volumes/claim.ts';
+import { importUser } from '../../model/volumes/volume.ts';
+import { listMounts } from '../../tasks/volumes/volumes.ts';
+import type { VolumeCopy } from '../claims.ts';
+import { getCopy, hasFiles, isOutOfReach, listConsumers, listCopies, listRecordedConsumers } from '../claims.ts';
+import type { VolumeConsumer } from '../consumers.ts';
+import { findHome } from '../home.ts';
+import { compareCopies, listLatest } from '../order.ts';
 
 export type BackupMode = 'true' | 'false' | 'live';
 

@@ -3,19 +3,19 @@
  * order of saving limits the harm, and a restore warns of it. Pure.
  */
 
-import { compareStrings } from '../lib/compare.ts';
-import { listed } from '../lib/listed.ts';
-import type { SavedClaim } from '../model/backups/backup.ts';
-import type { Node, Service } from '../model/objects.ts';
-import { stackLabel } from '../model/services/labels.ts';
-import { isStopped } from '../model/services/stopped.ts';
-import type { ClusterView } from '../model/view.ts';
-import { dataFolderOf } from '../model/volumes/data-folders.ts';
-import { databaseOf } from '../model/volumes/database-servers.ts';
-import { isOnNode } from '../tasks/task.ts';
+import { compareStrings } from '../../lib/compare.ts';
+import { listed } from '../../lib/listed.ts';
+import type { SavedClaim } from '../../model/backups/backup.ts';
+import type { Node, Service } from '../../model/objects.ts';
+import { stackLabel } from '../../model/services/labels.ts';
+import { isStopped } from '../../model/services/stopped.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { dataFolderOf } from '../../model/volumes/data-folders.ts';
+import { databaseOf } from '../../model/volumes/database-servers.ts';
+import { isOnNode } from '../../tasks/task.ts';
+import { listClaimedCopies, listOwners } from '../claims.ts';
+import type { VolumeConsumer } from '../consumers.ts';
 import { listGroupsToSave, listRestoredOwners } from './backups.ts';
-import { listClaimedCopies, listOwners } from './claims.ts';
-import type { VolumeConsumer } from './consumers.ts';
 
 /** Volumes of one node that are saved under one pause. */
 export interface SaveGroup {

@@ -4,12 +4,12 @@
  * gone. Pure.
  */
 
-import { listed } from '../lib/listed.ts';
-import { plural } from '../lib/text.ts';
-import { otherBackupsPage } from '../model/backups/settings.ts';
-import type { BackupRun, OtherBackups } from '../model/messages/backups.ts';
-import type { ClusterView } from '../model/view.ts';
-import { hostnameOf } from '../tasks/name.ts';
+import { listed } from '../../lib/listed.ts';
+import { plural } from '../../lib/text.ts';
+import { otherBackupsPage } from '../../model/backups/settings.ts';
+import type { BackupRun, OtherBackups } from '../../model/messages/backups.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { hostnameOf } from '../../tasks/name.ts';
 import { formatAge } from './backups.ts';
 
 /** Describes the backups of other clusters among `runs`. Undefined: there are none. */
