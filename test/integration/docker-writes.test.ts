@@ -113,6 +113,7 @@ const ofSite = {
   routes: 'a.test:81,tls=off',
   sticky: 'false',
   oneNode: 'true',
+  noBackup: '/data',
   database: 'false',
   rebalance: 'false',
   exclusive: 'true',

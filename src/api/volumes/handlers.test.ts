@@ -52,7 +52,7 @@ describe('volumes of all nodes', () => {
     await leaveVolumes();
     const list = vi.spyOn(first, 'list');
     const { body } = await api.get('/volumes/data');
-    expect(list.mock.calls).toEqual([[false, 'data']]);
+    expect(list.mock.calls).toEqual([[false, 'data', undefined]]);
     expect(body).toMatchObject((await api.get('/volumes')).body['Volumes'][0]);
     expect(body['Status'].Nodes).toMatchObject([{ IsEmpty: true, LastUsedBy: ['web.1'] }, { IsEmpty: true }]);
   });
