@@ -36,7 +36,7 @@ const slowToStop = `
   while :; do sleep 3600 & wait; done`;
 
 beforeAll(async () => {
-  await guest.create('ufw', [], 'bare');
+  await guest.create('ufw', [], 'dependencies');
   await guest.sh(disks);
   await guest.copyPackage();
   await guest.reinstall();
