@@ -5,6 +5,11 @@ import { findUnsavedBind } from './unsaved-binds.ts';
 const data = '/var/lib/postgresql/data';
 const bind = (Target: string, more = {}) => ({ Type: 'bind', Source: '/tmp/files', Target, ...more });
 const volume = (Target: string) => ({ Type: 'volume', Source: 'data', Target });
+const bound = (Target: string, Labels = {}) => ({
+  ...volume(Target),
+  VolumeOptions: { Labels, DriverConfig: { Options: { type: 'none', o: 'bind', device: '/srv/pg' } } },
+});
+const view = { get: () => undefined, servicesUsingVolume: () => [] };
 const declined = (targets: string) => ({ 'tscluster.no-backup': targets });
 
 test.each([
@@ -16,6 +21,8 @@ test.each([
   ['beside one that needs no backup', { Mounts: [bind(data), bind('/dumps')] }, declined('/dumps'), data],
   ['that needs no backup', { Mounts: [bind(data)] }, declined(`/dumps, ${data}/`), undefined],
   ['with a comma that needs none', { Env: ['PGDATA=/a,b'], Mounts: [bind('/a,b')] }, declined('/a,b'), undefined],
+  ['by a volume', { Mounts: [bound(data)] }, {}, data],
+  ['by a volume that needs no backup', { Mounts: [bound(data, { 'tscluster.backup': 'false' })] }, {}, undefined],
   ['that is read-only', { Mounts: [bind(data, { ReadOnly: true })] }, {}, undefined],
   ['above a volume', { Mounts: [bind('/var/lib/postgresql'), volume(data)] }, {}, undefined],
   ['for dumps', { Mounts: [bind('/var/lib/postgresql/dumps'), volume(data)] }, {}, undefined],
@@ -26,7 +33,7 @@ test.each([
 ])('whether a bind %s fails the backups', (_, container, Labels, target) => {
   const TaskTemplate = { ContainerSpec: { Image: 'postgres:17', ...container } };
   const service = { id: 's', spec: { Name: 'db', Labels, TaskTemplate, Mode: { Replicated: {} } } };
-  expect(findUnsavedBind(service)?.target).toBe(target);
+  expect(findUnsavedBind(view, service)?.target).toBe(target);
 });
 
 test('the label takes only paths', () => {

@@ -1,8 +1,10 @@
 /**
- * The databases whose files lie in a bind mount. No backup holds those, so none is complete until
- * the files are in a volume, or their owner says that they need no backup. Pure.
+ * The databases whose files lie in a bind mount, or in a volume with `o: bind`. No backup holds
+ * those, so none is complete until the files are moved, or their owner says that they need no
+ * backup. Pure.
  */
 
+import { defined } from '../lib/defined.ts';
 import { listed } from '../lib/listed.ts';
 import { shellArgument } from '../lib/text.ts';
 import type { Node, Service } from '../model/objects.ts';
@@ -17,13 +19,18 @@ import { suggestVolumeName } from '../model/volumes/copy-advice.ts';
 import { dataFolderOf } from '../model/volumes/data-folders.ts';
 import { imaginedTask } from '../tasks/hypothetical-task.ts';
 import { hostnameOf, nodeReference } from '../tasks/name.ts';
-import { findBindHome, listDataBinds } from '../tasks/volumes/binds.ts';
+import { findBindHome, listDataBinds, readHostPath } from '../tasks/volumes/binds.ts';
+import { fillInDefinitions } from '../tasks/volumes/volumes.ts';
+import { resolveBackupMode } from './backups/backups.ts';
 
 export interface UnsavedBind {
   readonly service: Service;
   /** The database's title, such as `PostgreSQL`. */
   readonly database: string;
+  /** The host's path. */
   readonly source: string;
+  /** The volume that binds that path. Absent: the mount is a bind itself. */
+  readonly volume?: string;
   readonly target: string;
 }
 
@@ -33,21 +40,24 @@ export function needsNoBackup(labels: Labels, target: string): boolean {
 }
 
 /** Finds the bind that has the files of the service's database, unless it needs no backup. */
-export function findUnsavedBind(service: Service): UnsavedBind | undefined {
+export function findUnsavedBind(view: ClusterView, service: Service): UnsavedBind | undefined {
   const { Labels, TaskTemplate: own } = service.spec;
-  if (isOneOff(Labels) || own.ContainerSpec.Mounts?.some(({ Type }) => Type === 'bind') !== true) return undefined;
+  if (isOneOff(Labels) || !own.ContainerSpec.Mounts?.length) return undefined;
   // A task also has the kept volumes, and one of those may hold the files below the bind.
-  const TaskTemplate = imaginedTask(service).spec;
+  const TaskTemplate = fillInDefinitions(view, imaginedTask(service));
   const folder = dataFolderOf({ Labels, TaskTemplate });
-  const mount = TaskTemplate.ContainerSpec.Mounts?.find(({ Target }) => Target === folder?.target);
-  if (folder === undefined || mount?.Type !== 'bind' || needsNoBackup(Labels, folder.target)) return undefined;
+  if (folder === undefined || needsNoBackup(Labels, folder.target)) return undefined;
+  const mount = TaskTemplate.ContainerSpec.Mounts?.find(({ Target }) => Target === folder.target);
+  const source = mount && readHostPath(mount);
   // MySQL's clients mount its socket, which lies in the data folder.
-  if (folder.target.endsWith('.sock')) return undefined;
-  return { service, database: folder.database.title, source: mount.Source ?? '', target: folder.target };
+  if (source === undefined || folder.target.endsWith('.sock')) return undefined;
+  const volume = mount?.Type === 'volume' ? mount.Source : undefined;
+  if (volume && resolveBackupMode(view, volume, [mount?.VolumeOptions?.Labels]) === 'false') return undefined;
+  return { service, database: folder.database.title, source, target: folder.target, ...defined({ volume }) };
 }
 
 export function listUnsavedBinds(view: ClusterView): readonly UnsavedBind[] {
-  return [...view.list('service')].flatMap((service) => findUnsavedBind(service) ?? []);
+  return [...view.list('service')].flatMap((service) => findUnsavedBind(view, service) ?? []);
 }
 
 /** Says why a run has not saved the bind. */
@@ -89,7 +99,7 @@ function offerMove(view: ClusterView, bind: UnsavedBind): Advice {
           start,
         )
       : makeWay(
-          `if the import has succeeded, write "- ${key}:${target}" in place of the bind mount${others}, add "${key}:" under the top-level volumes, and deploy again`,
+          `if the import has succeeded, write "- ${key}:${target}" in place of the present mount${others}, add "${key}:" under the top-level volumes, and deploy again`,
           `tscluster stack deploy ${shellArgument(stack)}`,
           start,
         );
@@ -105,20 +115,22 @@ function findOnlyNode(view: ClusterView, { service, source }: UnsavedBind): Node
 }
 
 /** Lists the other services that mount the same path, and would go on reading the old files. */
-function listSharers(view: ClusterView, { service, source }: UnsavedBind): readonly string[] {
+function listSharers(view: ClusterView, { service, source, volume = source }: UnsavedBind): readonly string[] {
   return [...view.list('service')].flatMap(({ id, spec }) =>
-    id !== service.id && spec.TaskTemplate.ContainerSpec.Mounts?.some(({ Source }) => Source === source)
+    id !== service.id &&
+    spec.TaskTemplate.ContainerSpec.Mounts?.some(({ Source }) => Source === source || Source === volume)
       ? spec.Name
       : [],
   );
 }
 
-function offerConsent({ service, source, target }: UnsavedBind): Advice {
+function offerConsent({ service, source, volume, target }: UnsavedBind): Advice {
   const { Name, Labels } = service.spec;
   const condition = `if you save the files of ${Name} in another way`;
   const label = `${ownLabels.noBackup.name}=${[...ownLabels.noBackup.read(Labels), target].join(',')}`;
   if (Labels[stackLabel] === undefined)
     return offerCommand(condition, `tscluster service update --label-add ${shellArgument(label)} ${Name}`);
   const line = `{ type: bind, source: ${JSON.stringify(source)}, target: ${JSON.stringify(target)}, x-backup: false }`;
-  return `${condition}, write the mount as ${line}, or with Docker's client add ${label} to deploy.labels, and deploy again`;
+  const change = volume === undefined ? `write the mount as ${line}` : 'give the volume x-backup: false';
+  return `${condition}, ${change}, or with Docker's client add ${label} to deploy.labels, and deploy again`;
 }

@@ -72,7 +72,7 @@ describe.skipIf(lacks('restic') || lacks('pg_ctlcluster'))('a database in a fold
     write(`- ${makeFolder('shop')}:${target}`);
     await follow(['tscluster stack deploy shop']);
     const { stderr, commands } = await failBackup('shop_db');
-    const [, mount, key] = /write "(.*?)" in place of the bind mount, add "(.*?)" under/.exec(stderr);
+    const [, mount, key] = /write "(.*?)" in place of the present mount, add "(.*?)" under/.exec(stderr);
     await follow(commands.slice(0, 2));
     write(mount, `volumes:\n  ${key}\n`);
     await follow(commands.slice(2));

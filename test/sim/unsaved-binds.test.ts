@@ -64,6 +64,25 @@ test("a stack's printed mount ends the failure, and so does the printed label", 
   expect((await scene.shell.run('backups run')).code).toBe(1);
 });
 
+test('a volume that binds a folder of the host fails the backup too, until it has x-backup: false', async () => {
+  const scene = await Scene.make();
+  await scene.setUpBackups();
+  const deploy = (more: string) => {
+    const volumes = `volumes:\n  rows: { driver_opts: { type: none, o: bind, device: /srv/pg }${more} }\n`;
+    const services = `services:\n  pg: { image: "postgres:17", volumes: ["rows:${target}"] }\n`;
+    writeFileSync(join(scene.shell.dir, 'compose.yaml'), services + volumes);
+    return scene.sh('stack deploy --resolve-image never app');
+  };
+  await deploy('');
+  const { code, stderr } = await scene.shell.run('backups run');
+  expect(code).toBe(1);
+  expect(stderr).toMatch(failure);
+  expect(stderr).toMatch(/-C \/srv\/pg \. \| tscluster volume import.*give the volume x-backup: false/s);
+  expect(scene.listProblems().filter(({ check }) => check === 'backups')).toMatchObject([{ code: 'backup-failed' }]);
+  await deploy(', x-backup: false');
+  expect(await scene.sh('backups run')).toContain('is complete');
+});
+
 test('a relative path that becomes a volume takes x-backup: false along', async () => {
   const scene = await Scene.make();
   await scene.setUpBackups();
