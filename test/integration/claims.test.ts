@@ -95,7 +95,7 @@ test('x-one-node: false gives each node its folder, without a warning', async ()
 test('an autoscaled service counts by its maximum', async () => {
   const flags = '--autoscale min=1,max=3,cpu=70 --limit-cpu 0.1 ';
   const refused = await cli(`service create -d --name auto --mount source=auto,target=/d ${flags}redis`);
-  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('x-one-node') });
+  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('tscluster.one-node') });
   expect(await create('auto', 'auto,volume-label=tscluster.one-node=false', flags)).not.toContain('is pinned');
 });
 

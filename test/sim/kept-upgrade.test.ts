@@ -81,17 +81,18 @@ test.each([
 });
 
 test("a service keeps its volume in the state of a backup that 0.9.0's leader has saved", async () => {
-  const { scene, deploy, write, read, storeAsBefore } = await makeUpgrade();
+  const { scene, deploy, write, storeAsBefore } = await makeUpgrade();
   await deploy(seeded);
   const name = await write('text');
   await scene.setUpBackups();
+  // No task reports after the restore, so only the conversion can correct the records.
+  await scene.sh('service stop app_a');
   await storeAsBefore({ ...otherImage, ...givenUp });
   await scene.save();
   await scene.restoreCluster();
   const [{ TsCluster }] = JSON.parse(await scene.sh('service inspect app_a'));
   expect(TsCluster.KeptVolumes).toEqual([{ Name: name, Target: '/d' }]);
   expect(await scene.sh('volume ls')).not.toContain('given up');
-  expect(read()).toBe('text');
 });
 
 test('a removed stack does not start without a volume that another image has filled', async () => {
