@@ -71,7 +71,7 @@ export function adviseOnReturn(view: ClusterView, node: Node): readonly Advice[]
  */
 export function adviseAfterRemoval(view: ClusterView, hostname: string): readonly Advice[] {
   // On such a host, `leave` would end a good membership.
-  return hasLivingNode(view, hostname) ? [] : [offerRejoining(hostname)];
+  return hasLivingNode(view, hostname) ? [] : [offerRejoining(hostname, hostname)];
 }
 
 function hasLivingNode(view: ClusterView, hostname: string): boolean {
@@ -80,10 +80,10 @@ function hasLivingNode(view: ClusterView, hostname: string): boolean {
 
 /**
  * Offers to join the host of a removed node again. Its daemon first has to give up the old
- * identity.
+ * identity. `reference` must mean no other node: a manager of the same hostname would leave too.
  */
-export function offerRejoining(hostname: string): Advice {
-  return offerJoining(hostname, [formatNodeCommand('leave --force', hostname)]);
+export function offerRejoining(hostname: string, reference: string): Advice {
+  return offerJoining(hostname, [formatNodeCommand('leave --force', reference)]);
 }
 
 /**

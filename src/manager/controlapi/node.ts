@@ -9,7 +9,7 @@ import type { NodeSpec } from '../../model/spec.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { forecastNodeRemoval, forecastNodeUpdate } from '../../scheduler/index.ts';
-import { hostnameOf, nodeReference } from '../../tasks/name.ts';
+import { nodeReference } from '../../tasks/name.ts';
 import { needsDemotion } from '../../tasks/node-removal.ts';
 import type { Transaction } from '../store/port.ts';
 import { loseClaims } from '../writes/claims.ts';
@@ -108,7 +108,7 @@ export const removeNode: Handler<'node.remove'> = async ({ store }, request) => 
       );
     }
     if (!request.force && node.status.state === 'ready') {
-      const advice = `run "${formatNodeCommand('leave', hostnameOf(node))}" on it and wait until "tscluster node ls" shows it as down, or use --force`;
+      const advice = `run "${formatNodeCommand('leave', nodeReference(tx, node))}" on it and wait until "tscluster node ls" shows it as down, or use --force`;
       throw new ClusterError('failed_precondition', `node ${node.id} is not down and can't be removed: ${advice}`);
     }
     takeOutNode(tx, node.id);

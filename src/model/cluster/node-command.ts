@@ -3,9 +3,9 @@
 import { shellArgument } from '../../lib/text.ts';
 
 /**
- * Returns the command with the name of its node, which the client checks. Without the name, a
+ * Returns the command with its node's hostname or ID, which the client checks. Without that, a
  * `leave` for a worker that is pasted on a laptop would reach the manager in `TSCLUSTER_HOST`.
  */
-export function formatNodeCommand(words: string, hostname: string): string {
-  return `tscluster ${words} --node ${shellArgument(hostname)}`;
+export function formatNodeCommand(words: string, node: string): string {
+  return `tscluster ${words} --node ${shellArgument(node)}`;
 }

@@ -175,7 +175,9 @@ describe('a node', () => {
     await one.node.manager()?.call('node.remove', { id: nodeId, force: true });
     await two.restart();
     await until(() => two.node.info().state === 'error');
-    expect(two.node.info().error).toMatch(/was removed from the cluster.*tscluster leave --force/);
+    expect(two.node.info().error).toMatch(/was removed from the cluster/);
+    expect(two.node.info().error).toContain(`"tscluster leave --force --node ${nodeId}"`);
+    expect(two.node.info().nodeId).toBe(nodeId);
     await two.restart();
     expect(two.node.info().state).toBe('error');
     await two.node.leave(true);

@@ -97,6 +97,18 @@ test('after leave and a new join, the label and a move bring the task back, with
   expect(listHosts(world)).toEqual(['n2']);
 });
 
+test('a node that shares its hostname is told to leave by its ID, which no other host accepts', async () => {
+  const { world } = await runLabelled();
+  await world.node('twin');
+  const description = { ...getNode(world).description, hostname: 'debian' };
+  for (const id of ['n1', 'twin'])
+    await world.store.transact((tx) => tx.update('node', { ...tx.get('node', id), description }));
+  await expect(removeNode(world, { id: 'n1', force: false })).rejects.toThrow('"tscluster leave --node n1"');
+  const [loss] = forecastNodeRemoval(world.store.view, getNode(world), 0).Warnings;
+  expect(loss).toContain('if host debian still exists');
+  expect(loss).toContain('"tscluster leave --force --node n1"');
+});
+
 test('nobody is told to start a node that has left', async () => {
   const world = await worldOf(1);
   await world.spec('db', { TaskTemplate: { ContainerSpec: { Image: 'db:1' }, RestartPolicy: { Condition: 'none' } } });
