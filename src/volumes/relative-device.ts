@@ -3,7 +3,6 @@
  * project. A node would mount whatever has that name in its daemon's working folder. Pure.
  */
 
-import { posix } from 'node:path';
 import { joinWithAnd } from '../lib/listed.ts';
 import { stackLabel } from '../model/services/labels.ts';
 import type { Mount, ServiceSpec } from '../model/spec.ts';
@@ -41,7 +40,8 @@ function listRelativeMounts({ TaskTemplate }: ServiceSpec): readonly RelativeMou
 }
 
 function formatBind({ mount: { Target, ReadOnly, VolumeOptions }, device }: RelativeMount): string {
-  const path = posix.join(device, VolumeOptions?.Subpath ?? '');
+  const parts = `${device}/${VolumeOptions?.Subpath ?? ''}`.split('/');
+  const path = parts.filter((part) => part !== '' && part !== '.').join('/') || '.';
   // Without a dot, the path would be the name of a volume.
   const source = /^(\.\.?|~)(\/|$)/.test(path) ? path : `./${path}`;
   return `${source}:${Target}${ReadOnly === true ? ':ro' : ''}`;
