@@ -1,6 +1,5 @@
 /** Finds the data that a new service would leave, because it takes the place of another. Pure. */
 
-import { defined } from '../lib/defined.ts';
 import { unknownPath } from '../model/messages/plan-findings.ts';
 import { isJobSpec } from '../model/services/job.ts';
 import { ownLabels, stackLabel } from '../model/services/labels.ts';
@@ -9,24 +8,38 @@ import type { Mount, ServiceSpec } from '../model/spec.ts';
 import type { ClusterView } from '../model/view.ts';
 import { isSamePath, listUploads } from '../model/volumes/anonymous-mounts.ts';
 import { isDataMount } from '../model/volumes/data.ts';
-import { findMountOver } from '../model/volumes/database-servers.ts';
-import type { KeptFor } from '../model/volumes/kept.ts';
+import { type KeptFor, readKeptOrigin } from '../model/volumes/kept.ts';
+import type { RemovedService } from '../model/volumes/removed.ts';
 import { isNamedVolume, listUses, type ReportedVolume } from '../model/volumes/volume.ts';
 import { parseSlot } from '../tasks/name.ts';
-import { findStoredHome } from '../tasks/volumes/binds.ts';
 import { expandForService, isDefined } from '../tasks/volumes/volumes.ts';
 import { listInheritedVolumes, readRepository } from './kept.ts';
 import { compareLayouts, compileSource, type Former, isMounted, type LeftPlace, readLayout } from './left-data.ts';
+import { findOwnRecord, listOfStack } from './removed.ts';
 
 /** Lists what a new service leaves of a removed one of its name. */
-export function listLeftByCreation(view: ClusterView, spec: ServiceSpec): readonly LeftPlace[] {
+export function listLeftByCreation(
+  view: ClusterView,
+  spec: ServiceSpec,
+  records: readonly RemovedService[],
+): readonly LeftPlace[] {
   const keptVolumes = listInheritedVolumes(view, spec);
-  const successor = { spec, keptVolumes };
-  const kept = keptVolumes.length === 0 ? [] : compareLayouts(view, imagineRemoved(view, spec, keptVolumes), successor);
+  const record = findOwnRecord(records, spec);
+  const former = record === undefined ? imagineRemoved(view, spec, keptVolumes) : recall(record, keptVolumes);
+  const isKnown = record !== undefined || keptVolumes.length > 0;
+  const left = isKnown ? compareLayouts(view, former, { spec, keptVolumes }) : [];
   // Outside a stack, a name that is used again says nothing of the volumes that go with it.
-  return spec.Labels[stackLabel] === undefined
-    ? kept
-    : [...kept, ...listFormerVolumes(view, successor), ...listFormerBinds(view, successor)];
+  if (spec.Labels[stackLabel] === undefined) return left.filter(({ current }) => readKeptOrigin(current));
+  return record === undefined ? [...left, ...listFormerVolumes(view, { spec, keptVolumes })] : left;
+}
+
+function recall({ spec, folder }: RemovedService, keptVolumes: Former['keptVolumes']): Former {
+  return { spec, keptVolumes, database: { folder } };
+}
+
+/** Whether a new service may be the other one under a new name. */
+export function maySucceed(spec: ServiceSpec, other: ServiceSpec): boolean {
+  return hasSameImage(other, spec) && isJobSpec(other) === isJobSpec(spec);
 }
 
 /**
@@ -36,16 +49,40 @@ export function listLeftByCreation(view: ClusterView, spec: ServiceSpec): readon
 export function listLeftByRename(view: ClusterView, spec: ServiceSpec, gone: readonly Former[]): readonly LeftPlace[] {
   const except = [spec.Name, ...gone.map((one) => one.spec.Name)];
   return gone
-    .filter((one) => hasSameImage(one.spec, spec) && isJobSpec(one.spec) === isJobSpec(spec))
+    .filter((one) => maySucceed(spec, one.spec))
     .flatMap((former) => compareLayouts(view, former, { spec }))
     .filter(({ current }) => !isMounted(view, current, except));
 }
 
 /**
- * Lists the removed services of the spec's stack and image. Only their kept volumes tell of them.
+ * Lists the recorded services of the spec's stack that do not come back in `view`. A service with
+ * a record of its own takes the place of none of them.
  */
-export function listRemovedServices(view: ClusterView, spec: ServiceSpec): readonly Former[] {
-  const kept = listOrphanedVolumes(view, spec).filter(({ repository }) => repository === readRepository(spec));
+export function listRecordedServices(
+  view: ClusterView,
+  spec: ServiceSpec,
+  records: readonly RemovedService[],
+): readonly Former[] {
+  if (findOwnRecord(records, spec) !== undefined) return [];
+  return listOfStack(records, spec)
+    .filter((one) => view.serviceByName(one.spec.Name) === undefined)
+    .map((one) => recall(one, listInheritedVolumes(view, one.spec)));
+}
+
+/**
+ * Lists the removed services of the spec's stack and image that have no record, as when 0.9.0 has
+ * removed them. Only their kept volumes tell of them.
+ */
+export function listUnrecordedServices(
+  view: ClusterView,
+  spec: ServiceSpec,
+  records: readonly RemovedService[],
+): readonly Former[] {
+  if (findOwnRecord(records, spec) !== undefined) return [];
+  const kept = listOrphanedVolumes(view, spec).filter(
+    ({ repository, service }) =>
+      repository === readRepository(spec) && !records.some((one) => one.spec.Name === service),
+  );
   return Array.from(
     Map.groupBy(kept, ({ service }) => service),
     ([Name, volumes]) => imagineRemoved(view, { ...spec, Name }, volumes),
@@ -62,8 +99,8 @@ export function listOrphanedVolumes(view: ClusterView, { Name, Labels }: Service
 }
 
 /**
- * Makes up the removed service that had these kept volumes. Its spec is gone, so it counts as the
- * new one without the mounts that it cannot have had.
+ * Makes up the service without a record that had these kept volumes. It counts as the new one
+ * without the mounts that it cannot have had.
  */
 function imagineRemoved(view: ClusterView, spec: ServiceSpec, kept: NonNullable<Former['keptVolumes']>): Former {
   const { ContainerSpec: container } = spec.TaskTemplate;
@@ -77,66 +114,24 @@ function imagineRemoved(view: ClusterView, spec: ServiceSpec, kept: NonNullable<
 }
 
 /**
- * Lists the named volumes that a removed service of this name has used, if the new one would start
- * on a volume that no node has, or without any. Otherwise the service has left them earlier.
+ * Lists the named volumes that a service of this name has used, if it has no record and the new one
+ * would start on a volume that no node has. Otherwise it may have left them earlier.
  */
 function listFormerVolumes(view: ClusterView, successor: Former): readonly LeftPlace[] {
   const { spec } = successor;
   const used = ownLabels.sticky.read(spec.Labels) ? listUsedVolumes(view, spec.Name) : [];
   if (used.length === 0) return [];
-  const { mounts, folder } = readLayout(view, successor, 1);
-  const data = mounts.filter(isDataMount);
-  const next = data.find((one) => isNewVolume(view, spec, one));
-  const lacksData = folder === undefined ? data.length === 0 : findMountOver(data, folder) === undefined;
-  if (next === undefined && !lacksData) return [];
-  const path = next?.Target ?? folder ?? unknownPath;
+  const next = readLayout(view, successor, 1).mounts.find((one) => isDataMount(one) && isNewVolume(view, spec, one));
+  if (next === undefined) return [];
   return used
     .filter(({ name }) => view.get('volume', name)?.keptFor === undefined && !mountsVolume(spec, name))
     .map(({ name, slot }): LeftPlace => {
       const ofSlot = new RegExp(`(?<!\\d)${slot}(?=\\D*$)`);
-      const Source = next?.Source?.includes('.Task.Slot') ? name.replace(ofSlot, '{{.Task.Slot}}') : name;
+      const Source = next.Source?.includes('.Task.Slot') ? name.replace(ofSlot, '{{.Task.Slot}}') : name;
       const isHandedOver = [...view.list('service')].some((other) => mountsVolume(other.spec, name));
       const current = { Type: 'volume', Source, Target: unknownPath };
-      return {
-        former: { spec },
-        spec,
-        slot,
-        current,
-        path,
-        ...defined({ next }),
-        ...(isHandedOver && { isHandedOver }),
-      };
+      return { former: { spec }, spec, slot, current, path: next.Target, next, ...(isHandedOver && { isHandedOver }) };
     });
-}
-
-/**
- * Lists the binds in which a removed service of this name had files, if the new one has none of
- * them, and no volume that a node has.
- */
-function listFormerBinds(view: ClusterView, successor: Former): readonly LeftPlace[] {
-  const { spec } = successor;
-  const { filled = [] } = (ownLabels.sticky.read(spec.Labels) && findStoredHome(view, spec.Name)) || {};
-  if (filled.length === 0) return [];
-  const { mounts, folder } = readLayout(view, successor, 1);
-  const data = mounts.filter(isDataMount);
-  const hasFormer = mounts.some(({ Source = '' }) => filled.includes(Source));
-  if (hasFormer || data.some((one) => one.Type === 'volume' && !isNewVolume(view, spec, one))) return [];
-  const next = folder === undefined ? data[0] : findMountOver(data, folder);
-  const path = next?.Target ?? folder ?? unknownPath;
-  // The record also has the sources of earlier specs, and those of the last one come last.
-  return filled.slice(-1).map((Source): LeftPlace => {
-    const current = { Type: 'bind', Source, Target: unknownPath };
-    const isHandedOver = isMounted(view, current, [spec.Name]);
-    return {
-      former: { spec },
-      spec,
-      slot: 1,
-      current,
-      path,
-      ...defined({ next }),
-      ...(isHandedOver && { isHandedOver }),
-    };
-  });
 }
 
 /** Lists the volumes that the nodes report as used by a service of this name. */

@@ -10,6 +10,7 @@ import type { Mount } from '../model/spec.ts';
 import type { ClusterView } from '../model/view.ts';
 import { isDataMount } from '../model/volumes/data.ts';
 import { findMountOver, isWithin } from '../model/volumes/database-servers.ts';
+import type { RemovedService } from '../model/volumes/removed.ts';
 import { importUser, isNamedVolume, type VolumeFacts } from '../model/volumes/volume.ts';
 import { imaginedTask } from '../tasks/hypothetical-task.ts';
 import { hostnameOf } from '../tasks/name.ts';
@@ -26,6 +27,7 @@ export type Look = (nodeId: string, question: VolumeQuestion) => NodeReply | und
 export interface Sight {
   readonly view: ClusterView;
   readonly look: Look;
+  readonly removed: readonly RemovedService[];
   readonly seesVolume: (name: string) => boolean;
 }
 
@@ -70,7 +72,7 @@ export function findLeftFiles(sight: Sight, place: LeftPlace): LeftData | undefi
   return current.Target === unknownPath ? completeFormer(sight, place, finding, first.facts) : finding;
 }
 
-/** Adds what only its node knows of a removed service's volume: its labels, and its last target. */
+/** Adds what only its node knows of a service without a record: a volume's labels and target. */
 function completeFormer(sight: Sight, { spec }: LeftPlace, left: LeftData, facts?: VolumeFacts): LeftData | undefined {
   const target = facts?.usedBy.startsWith(`${spec.Name}.`) ? facts.target : undefined;
   const Labels = facts?.labels ?? { [stackLabel]: spec.Labels[stackLabel] ?? '' };

@@ -10,11 +10,12 @@ import type { StoreObject } from '../store-object.ts';
 import type { BindHome } from '../volumes/bind.ts';
 import type { LostClaim } from '../volumes/claim.ts';
 import type { InterruptedStart } from '../volumes/first-start.ts';
+import type { RemovedServices } from '../volumes/removed.ts';
 import type { VolumeLock } from '../volumes/volume-lock.ts';
 import { type Rebalancing } from './rebalancing.ts';
 
 /** The one object of the `clusters` table. */
-export interface Cluster extends StoreObject {
+export interface Cluster extends StoreObject, RemovedServices {
   readonly spec: ClusterSpec;
   readonly rootCa: RootCa;
   /** With autolock: the key that encrypts the managers' keys on their disks (`pki/autolock.ts`). */

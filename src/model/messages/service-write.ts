@@ -11,7 +11,10 @@ export interface DeployRecords {
   readonly variables?: readonly string[];
   /** The id of the plan's `lastKeeper`, which the creation of this service removes. */
   readonly replaces?: string;
-  /** The volumes and node paths that this write may leave, since its plan has judged them. */
+  /**
+   * The volumes and node paths that this write may leave, since its plan has judged them, and the
+   * keys of the records of removed services that it ends.
+   */
   readonly leaves?: readonly string[];
 }
 

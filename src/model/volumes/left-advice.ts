@@ -2,7 +2,7 @@
 
 import { listed } from '../../lib/listed.ts';
 import { printable, shellArgument } from '../../lib/text.ts';
-import { type LeftData, unknownPath } from '../messages/plan-findings.ts';
+import type { LeftData } from '../messages/plan-findings.ts';
 import { ownLabels, stackLabel } from '../services/labels.ts';
 import type { Mount, ServiceSpec } from '../spec.ts';
 import { isSamePath } from './anonymous-mounts.ts';
@@ -25,9 +25,8 @@ export function describeLeft(left: LeftData): string {
   const { current, path, next, silent, movedFrom, filledBy } = left;
   const other = next?.Source === current.Source ? 'another folder of ' : '';
   const found = next === undefined ? 'no mount' : other + describeSource(next);
-  const place = path === unknownPath ? 'it' : path;
   const subject =
-    movedFrom === undefined ? `${place} would` : `the database would move from ${movedFrom} to ${path}, and`;
+    movedFrom === undefined ? `${path} would` : `the database would move from ${movedFrom} to ${path}, and`;
   const files = silent === undefined ? 'has files' : `may have files (no answer from ${listed(silent)})`;
   const cause =
     filledBy === undefined ? '' : `. The image ${filledBy} has filled it, so no other image gets it by itself`;
@@ -116,9 +115,7 @@ function describeKeeping(left: LeftData, isFromFile: boolean, isNew: boolean): s
     return `write "${Source}:${Target}" under the service's volumes, as the only mount there`;
   const key = Source.replace(/[^\w.-]+/g, '-');
   const entry = `${key}: { name: ${JSON.stringify(Source)}, external: true }`;
-  const where =
-    Target === unknownPath ? `with its path in place of ${unknownPath}` : 'in place of any other mount there';
-  return `write "${key}:${Target}" under the service's volumes, ${where}, and ${entry} under the top-level volumes`;
+  return `write "${key}:${Target}" under the service's volumes, in place of any other mount there, and ${entry} under the top-level volumes`;
 }
 
 function describeConsent(spec: ServiceSpec, left: readonly LeftData[], isFromFile: boolean, isNew: boolean): string {

@@ -1,8 +1,10 @@
 /** Asks the nodes about files on behalf of a transaction, which cannot wait for them itself. */
 
 import { deadline } from '../../../lib/clock.ts';
+import { owns } from '../../../model/access.ts';
 import type { NodeReply, VolumeQuestion } from '../../../model/messages/node-request.ts';
 import type { ClusterView } from '../../../model/view.ts';
+import { listRemoved, type RemovedService } from '../../../model/volumes/removed.ts';
 import { limitView, readLimit, seesVolume } from '../../../tasks/access/view.ts';
 import type { Sight } from '../../../volumes/left-files.ts';
 import type { Transaction } from '../../store/port.ts';
@@ -34,7 +36,9 @@ export class Inquiry {
   /** Returns what the caller may know of `whole`. A limited access sees only its own stacks. */
   see(whole: ClusterView): Sight {
     const id = this.#limitedTo;
+    const mayKnow = ({ spec }: RemovedService): boolean => id === undefined || owns(readLimit(whole, id), spec);
     return {
+      removed: listRemoved(whole.cluster()).filter(mayKnow),
       view: id === undefined ? whole : limitView(whole, id),
       seesVolume: (name) => id === undefined || seesVolume(whole, readLimit(whole, id), name),
       look: (nodeId, question) => {
