@@ -8,7 +8,7 @@ import { findCommonVolume } from '../model/services/renamed.ts';
 import type { Labels, Mount, ServiceSpec } from '../model/spec.ts';
 import type { ClusterView } from '../model/view.ts';
 import { listUploads } from '../model/volumes/anonymous-mounts.ts';
-import { inheritHostname } from '../model/volumes/hostname-risk.ts';
+import { describeHostnameRisk, withHostname } from '../model/volumes/hostname-risk.ts';
 import { atLastSize } from '../model/volumes/kept.ts';
 import type { RemovedService } from '../model/volumes/removed.ts';
 import { oneNodeLabel } from '../model/volumes/volume.ts';
@@ -63,9 +63,16 @@ export function findOwnRecord(records: readonly RemovedService[], spec: ServiceS
   return listOfStack(records, spec).find((one) => one.spec.Name === spec.Name);
 }
 
-/** Gives a new queue the hostname of its removed self, under which it finds its data. */
-export function withFormerHostname(records: readonly RemovedService[], spec: ServiceSpec): ServiceSpec {
+/** Finds the hostname under which a new queue's removed self has stored its data. */
+export function findFormerHostname(records: readonly RemovedService[], spec: ServiceSpec): string | undefined {
   const former =
     findOwnRecord(records, spec) ?? listOfStack(records, spec).find((one) => findCommonVolume(one.spec, spec));
-  return former === undefined ? spec : inheritHostname(spec, former.spec);
+  const needsOne = describeHostnameRisk({ ...spec, TaskTemplate: withHostname(spec.TaskTemplate, '') }) !== undefined;
+  return (needsOne && former?.spec.TaskTemplate.ContainerSpec.Hostname) || undefined;
+}
+
+/** Gives that hostname to a new service that asks for none. */
+export function withFormerHostname(records: readonly RemovedService[], spec: ServiceSpec): ServiceSpec {
+  const hostname = spec.TaskTemplate.ContainerSpec.Hostname ? undefined : findFormerHostname(records, spec);
+  return hostname === undefined ? spec : { ...spec, TaskTemplate: withHostname(spec.TaskTemplate, hostname) };
 }

@@ -83,6 +83,13 @@ test('a queue keeps its hostname through stack rm, also under a new name', async
     expect(app.tasks('app_broker').map(({ spec }) => spec.ContainerSpec.Hostname)).toEqual(['queue']);
     expect(app.scene.view.serviceByName('app_broker').revision ?? 1).toBe(1);
   }
+  const read = (name: string) => app.scene.view.serviceByName(name).spec.TaskTemplate.ContainerSpec.Hostname;
+  await app.scene.sh(remove);
+  await app.deploy({ broker: { ...queue, hostname: 'broker' } });
+  expect(read('app_broker'), 'the file decides').toBe('broker');
+  const create = 'service create --no-resolve-image --mount source=mq,target=/var/lib/rabbitmq --name';
+  await app.scene.sh(`${create} one rabbitmq:4`, 'service rm one', `${create} two rabbitmq:4`);
+  expect(read('two')).toBe('one');
 });
 
 test('a preview comes and goes under a limited access, which learns nothing of other stacks', async () => {

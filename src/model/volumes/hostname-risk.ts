@@ -58,18 +58,6 @@ export function addStableHostname(spec: ServiceSpec, before: ServiceSpec | undef
   return hostname === undefined ? spec : { ...spec, TaskTemplate: withHostname(spec.TaskTemplate, hostname) };
 }
 
-/**
- * Gives a new service the hostname of a removed one, if its data depends on that. A deploy knows
- * nothing of removed services, so the name that it has derived counts as none.
- */
-export function inheritHostname(spec: ServiceSpec, former: ServiceSpec): ServiceSpec {
-  const { Hostname: given } = spec.TaskTemplate.ContainerSpec;
-  const { Hostname: earlier } = former.TaskTemplate.ContainerSpec;
-  if (!earlier || (given && given !== deriveHostname(spec))) return spec;
-  const withName = (name: string): ServiceSpec => ({ ...spec, TaskTemplate: withHostname(spec.TaskTemplate, name) });
-  return describeHostnameRisk(withName('')) === undefined ? spec : withName(earlier);
-}
-
 function chooseHostname(spec: ServiceSpec, before: ServiceSpec | undefined): string | undefined {
   const present = before?.TaskTemplate.ContainerSpec.Hostname || undefined;
   if (describeHostnameRisk(spec) === undefined) {

@@ -1,10 +1,11 @@
 /** Settles the hostnames of a deploy's services whose data depends on them. */
 
 import type { ApiService } from '../../../client/index.ts';
+import type { PlanResult } from '../../../model/messages/control.ts';
 import { hasSameImage } from '../../../model/services/renamed.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { dataFolderOf } from '../../../model/volumes/data-folders.ts';
-import { addStableHostname } from '../../../model/volumes/hostname-risk.ts';
+import { addStableHostname, withHostname } from '../../../model/volumes/hostname-risk.ts';
 import type { ServicePlan, StackPlan } from '../../../stack/convert.ts';
 import { listOrphans } from '../../../stack/deploy/operations.ts';
 
@@ -31,6 +32,27 @@ export function settleHostnames(plan: StackPlan, present: readonly ApiService[])
     ...one,
     spec: addStableHostname(one.spec, findPresent(one.spec) ?? findFormer(one.spec)),
   }));
+}
+
+/**
+ * Gives new services the hostnames of their removed selves, which only the leader knows, unless the
+ * file or a present service has named another. Undefined: `settled` has them already.
+ */
+export function restoreHostnames(
+  plan: StackPlan,
+  settled: readonly ServicePlan[],
+  checked: PlanResult,
+): readonly ServicePlan[] | undefined {
+  const read = ({ TaskTemplate }: ServiceSpec) => TaskTemplate.ContainerSpec.Hostname;
+  const restored = settled.map((one) => {
+    const { spec } = one;
+    const hostname = checked.services.find(({ name }) => name === spec.Name)?.formerHostname;
+    if (hostname === undefined || hostname === read(spec)) return one;
+    const written = plan.services.find((other) => other.spec.Name === spec.Name)?.spec ?? spec;
+    const isDerived = !read(written) && read(spec) === read(addStableHostname(written, undefined));
+    return isDerived ? { ...one, spec: { ...spec, TaskTemplate: withHostname(spec.TaskTemplate, hostname) } } : one;
+  });
+  return restored.some((one, at) => one !== settled[at]) ? restored : undefined;
 }
 
 function findDataSource(spec: ServiceSpec): string | undefined {
