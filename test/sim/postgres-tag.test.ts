@@ -1,0 +1,28 @@
+/** PostgreSQL 18 writes to another folder than 17, so its tag alone leaves the usual mount behind. */
+import { expect, test } from 'vitest';
+import { db, makeApp, pg } from './left-data-app.ts';
+
+test('the tag 18 is refused while the mount of 17 has files, and the database runs on', async () => {
+  const app = await makeApp();
+  await app.deploy(db(`d:${pg}`));
+  await app.write('rows', pg);
+  const withImage = (image: string, more = {}) => db(`d:${pg}`, { image, ...more });
+  await app.expectRefused('app_d', {
+    18: withImage('postgres:18'),
+    alpine: withImage('postgres:18.3-alpine'),
+    pgvector: withImage('pgvector/pgvector:pg18'),
+  });
+  await app.expectPassing({
+    'a minor version': withImage('postgres:17.9'),
+    "a user's own image, which may set PGDATA": withImage('example/postgres:18'),
+  });
+  const refusal = await app.refuse(withImage('postgres:18'));
+  expect(refusal).toContain('undo the change of the image');
+  expect(app.read(pg)).toBe('rows');
+});
+
+test('a first deploy of 18 with the mount of 17 can be corrected without a consent', async () => {
+  const app = await makeApp();
+  await app.deploy(db(`d:${pg}`, { image: 'postgres:18' }));
+  await app.deploy(db('d:/var/lib/postgresql', { image: 'postgres:18' }));
+});
