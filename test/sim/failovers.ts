@@ -195,7 +195,9 @@ export class Failovers {
       (old.leave?.reason === 'eviction' ? old.leave.since : undefined) ?? this.#nodes.get(old.nodeId)?.drainedAt;
     if (since === undefined || old.meta.updatedAt > since + patienceMs - skewMs) return;
     if (service?.specVersion !== old.specVersion || service.jobStatus !== undefined) return;
-    const mayOverlap = old.spec.ContainerSpec.Mounts === undefined && !('tscluster.exclusive' in service.spec.Labels);
+    // An image's `VOLUME` counts too, since its first write may come as the task stops.
+    const hasMounts = (old.spec.ContainerSpec.Mounts ?? old.status.container?.anonymousVolumes) !== undefined;
+    const mayOverlap = !hasMounts && !('tscluster.exclusive' in service.spec.Labels);
     if (!mayOverlap || !this.#wasReady(old.nodeId, since) || old.status.state !== TaskState.running) return;
     // An update that starts first still has the task before it, or its stand-in.
     if (this.#slotOf(old).some((task) => (task.id === old.replaces || task.isStandIn) && runs(task))) return;

@@ -16,6 +16,7 @@ import {
   listUpdateFlags,
   nameSource,
   type StackFile,
+  stackLabel,
 } from './requests.ts';
 
 /** Both can have a service of the same name. */
@@ -57,7 +58,8 @@ export class DataCommands {
 
   /** The operator keeps the file in step with what the cluster has. */
   get file(): StackFile {
-    return this.#terminal.world.tokens.getState(this.#file.stack).file ?? this.#file;
+    const stack = this.#listServices()[0]?.spec.Labels[stackLabel] ?? this.#file.stack;
+    return this.#terminal.world.tokens.getState(stack).file ?? this.#file;
   }
 
   get service(): Service | undefined {
