@@ -95,7 +95,7 @@ export function describeRefusal(spec: ServiceSpec, left: readonly LeftData[], is
     `service ${spec.Name} would start without its files:`,
     ...new Set(left.map((one) => `    ${describeLeft(one)}`)),
     `To keep them, ${[...keeps].join('; ')}. Then ${repeat}`,
-    ...listCopySteps(left, repeat),
+    ...listCopySteps(left, `${repeat} (give docker --detach, or it waits for the stopped service)`),
     `To go on without them, which deletes nothing, ${describeConsent(spec, left, isFromFile, isNew)}`,
   ]
     .map((line) => printable(line))
