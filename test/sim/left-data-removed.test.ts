@@ -44,6 +44,15 @@ test('the same file passes, whatever was left or pruned before stack rm', async 
   await app.expectRefused('app_e', { 'the worker returns': { a: tmpfs, worker: plain() } });
 });
 
+test('the same file passes although a worker that had left it was still running', async () => {
+  const app = await makeApp();
+  await app.deploy({ a: plain(), worker: plain('e:/d') });
+  await app.write('jobs', '/d', app.tasks('app_worker')[0]);
+  await app.scene.sh('service rm app_a', remove);
+  await app.expectPassing({ same: plain() });
+  await app.expectRefused('app_e', { 'a new name': { b: plain() } });
+});
+
 test('a kept volume that a renamed service had left is not asked for', async () => {
   const app = await makeApp();
   await app.deploy(site);

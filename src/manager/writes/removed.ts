@@ -3,8 +3,7 @@
 import type { Service } from '../../model/objects.ts';
 import { stackLabel } from '../../model/services/labels.ts';
 import { originOf } from '../../model/services/one-off.ts';
-import { hasSameImage } from '../../model/services/renamed.ts';
-import type { ServiceSpec } from '../../model/spec.ts';
+import { hasSameImage, listKinKeys } from '../../model/services/renamed.ts';
 import { expectsData, hasData } from '../../model/volumes/data.ts';
 import { keepsVolumes } from '../../model/volumes/kept.ts';
 import {
@@ -27,11 +26,10 @@ export function rememberService(tx: Transaction, service: Service): void {
   const { spec } = service;
   if (originOf(spec.Labels) !== undefined) return;
   const records = listRemoved(tx.cluster());
-  const stack = spec.Labels[stackLabel];
-  const isKin = (other: { readonly spec: ServiceSpec }): boolean => hasSameImage(other.spec, spec);
   const hasKinWithData = (): boolean =>
-    stack !== undefined &&
-    (listOfStack(records, spec).some(isKin) || [...tx.servicesOfStack(stack)].filter(isKin).some(mayHaveData));
+    stackLabel in spec.Labels &&
+    (listOfStack(records, spec).some((one) => hasSameImage(one.spec, spec)) ||
+      listKinKeys(spec).some((key) => [...tx.servicesBy('data', key)].length > 0));
   const record = mayHaveData(service) || hasKinWithData() ? describeRemoved(tx, service, tx.now) : undefined;
   if (record === undefined || measureRecord(record) > recordBytesMax) return;
   const next = [...records.filter((one) => one.spec.Name !== spec.Name), record];

@@ -5,8 +5,10 @@
 
 import { routesOf } from '../routes/routing.ts';
 import type { ServiceIndex } from '../view.ts';
+import { hasData } from '../volumes/data.ts';
 import { ownLabels, stackLabel } from './labels.ts';
 import { listPublishedPorts, toPublishedKey } from './port-conflict.ts';
+import { listKinKeys } from './renamed.ts';
 import type { Service } from './service.ts';
 
 const serviceIndexes: Readonly<Record<ServiceIndex, (service: Service) => readonly string[]>> = {
@@ -14,6 +16,7 @@ const serviceIndexes: Readonly<Record<ServiceIndex, (service: Service) => readon
   port: (service) => listPublishedPorts(service).map(toPublishedKey),
   host: ({ spec }) => routesOf(spec).map(({ host }) => host),
   history: ({ spec, stackHistory }) => (stackHistory === undefined ? [] : [spec.Labels[stackLabel] ?? '']),
+  data: (service) => (hasData(service) || service.mayKeep === true ? listKinKeys(service.spec) : []),
   template: ({ spec }) =>
     (spec.TaskTemplate.ContainerSpec.Mounts ?? []).flatMap(({ Type, Source }) => (Source?.includes('{{') ? Type : [])),
 };

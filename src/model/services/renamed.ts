@@ -9,6 +9,12 @@ export function hasSameImage(one: ServiceSpec, other: ServiceSpec): boolean {
   return repositoryOf(one) === repositoryOf(other) || (hasOwnImage(one) && hasOwnImage(other));
 }
 
+/** Lists keys of which two services share one if they have the same stack and image. */
+export function listKinKeys(spec: ServiceSpec): readonly string[] {
+  const stack = spec.Labels[stackLabel];
+  return stack === undefined ? [] : [`${stack} ${repositoryOf(spec)}`, ...(hasOwnImage(spec) ? [stack] : [])];
+}
+
 /**
  * Finds the volume that both services write, with the same image repository and at the same target.
  */
