@@ -3,6 +3,7 @@
  * where the layers below it work. Pure.
  */
 
+import { formatNodeCommand } from '../model/cluster/node-command.ts';
 import type { Finding, NetworkFacts, Path, ProbeResult, Traffic } from '../model/messages/doctor.ts';
 import { tunnelBytes, tunnelPort } from '../model/networks/data-path.ts';
 import { encryptedPort } from '../model/networks/network.ts';
@@ -121,10 +122,12 @@ function recordFindings({ node, name, network }: Probed, nodes: readonly Probed[
 }
 
 /**
- * The command that changes a node's data path address. The node stays a member, and its containers
- * keep running.
+ * Offers the command that changes a node's data path address. The node stays a member, and its
+ * containers keep running.
  */
-const rejoin = 'tscluster join --data-path-addr ADDRESS --token TOKEN MANAGER';
+function offerRejoin({ name }: Examined): Finding['remedy'] {
+  return on(name, `${formatNodeCommand('join', name)} --data-path-addr ADDRESS --token TOKEN MANAGER`);
+}
 
 /**
  * Finds the causes of lost overlay packets. The receiver's firewall is the usual cause. But a node
@@ -138,7 +141,7 @@ function overlayFindings(pairs: readonly Pair[]): readonly Finding[] {
   if (nodes[0] !== undefined && lost.length === pairs.length && nodes.every(isPlain)) {
     const addresses = nodes.map(({ network }) => network.underlay).join(', ');
     const problem = `no overlay packet passes between any nodes: open udp/${portOf(nodes[0].network)} in the firewall of their network or cloud, or give them data path addresses that reach each other (now ${addresses})`;
-    return [{ check: 'overlay', problem, remedy: nodes.flatMap(({ name }) => on(name, rejoin)) }];
+    return [{ check: 'overlay', problem, remedy: nodes.flatMap(offerRejoin) }];
   }
   const isCutOff = (one: Probed) =>
     lost.length < pairs.length && pairs.every((pair) => !pair.includes(one) || lost.includes(pair));
@@ -154,7 +157,7 @@ function overlayFindings(pairs: readonly Pair[]): readonly Finding[] {
         ? `${what}: its data path address ${underlay} is not on that host. Forward udp/${port} from there, or join again with an address that the others reach`
         : `${what}: udp/${port} is closed on that host or on the way, or its data path address ${underlay} cannot be reached`;
     const remedy =
-      device === undefined || admitCommands(one, 'overlay').length === 0 ? on(name, rejoin) : admit(one, 'overlay');
+      device === undefined || admitCommands(one, 'overlay').length === 0 ? offerRejoin(one) : admit(one, 'overlay');
     return { check: 'overlay', node: name, problem, remedy };
   });
 }

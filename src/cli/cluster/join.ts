@@ -10,9 +10,10 @@ import { withDaemon } from './ensure-daemon.ts';
 import { arrangeFlags } from './help.ts';
 import { adoptSocket } from './host-of.ts';
 import { checkAvailability, dataPathHelp } from './init.ts';
+import { checkBeforeStart, createNodeOption, type NamedNode } from './named-node.ts';
 import { takePortOption } from './network-flags.ts';
 
-interface Options {
+interface Options extends NamedNode {
   readonly advertiseAddr?: string;
   readonly availability?: string;
   readonly dataPathAddr?: string;
@@ -27,6 +28,7 @@ export function define(command: Command, ctx: Context): void {
     .argument('<address>')
     .option('--availability <availability>', 'Availability of the node ("active", "pause", "drain")')
     .option('--data-path-addr <addr>', dataPathHelp)
+    .addOption(createNodeOption())
     .addOption(takePortOption())
     .option('--token <token>', 'Token for entry into the cluster');
   addDaemonFlags(command, []);
@@ -35,6 +37,7 @@ export function define(command: Command, ctx: Context): void {
     adoptSocket(command);
     checkAvailability(options.availability);
     const token = checkToken(options.token);
+    await checkBeforeStart(ctx, options);
     await withDaemon(ctx, daemonFlagValues({ ...options }), () => join(ctx, withPort(address), { ...options, token }));
   });
 }

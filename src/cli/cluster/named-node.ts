@@ -2,6 +2,7 @@
 import { Option } from 'commander';
 import type { ApiInfo } from '../../client/index.ts';
 import { printable } from '../../lib/text.ts';
+import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 
 export interface NamedNode {
@@ -20,4 +21,9 @@ export function checkNamedNode({ Name, Swarm }: ApiInfo, { node }: NamedNode): v
       `Error: this command is for node "${node}", but it has reached the daemon of "${Name}", so nothing was changed. Run it as root on that node's host, or name the host with -H ssh://USER@HOST`,
     ),
   );
+}
+
+/** Checks `--node` of a command that would otherwise start a daemon, or save its settings. */
+export async function checkBeforeStart(ctx: Context, options: NamedNode): Promise<void> {
+  if (options.node !== undefined) checkNamedNode(await (await ctx.client()).info(), options);
 }

@@ -99,6 +99,7 @@ test.each([
   ['leave --force', '/swarm/leave'],
   ['recover --force', '/swarm/init'],
   ['init --force-new-cluster', '/swarm/init'],
+  [`join --data-path-addr 10.0.0.4 --token SWMTKN-1-${'w'.repeat(50)}-${'w'.repeat(25)} h2`, '/swarm/join'],
 ])('"%s" does nothing on another node than the one that it names', async (words, path) => {
   daemon
     .on('GET', '/_ping', () => ({}))
