@@ -48,9 +48,10 @@ export function maySucceed(spec: ServiceSpec, other: ServiceSpec): boolean {
  */
 export function listLeftByRename(view: ClusterView, spec: ServiceSpec, gone: readonly Former[]): readonly LeftPlace[] {
   const except = [spec.Name, ...gone.map((one) => one.spec.Name)];
+  const successor = { spec, keptVolumes: listInheritedVolumes(view, spec) };
   return gone
     .filter((one) => maySucceed(spec, one.spec))
-    .flatMap((former) => compareLayouts(view, former, { spec }))
+    .flatMap((former) => compareLayouts(view, former, successor))
     .filter(({ current }) => !isMounted(view, current, except));
 }
 

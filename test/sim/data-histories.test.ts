@@ -1,5 +1,6 @@
 /** What the seeds of `operator/data` have found, reduced to its commands. Their judge fails a history that goes wrong. */
 import { expect, test } from 'vitest';
+import { serviceNames } from './operator/data/commands.ts';
 import { bind, change, playScript, volume } from './operator/data/script.ts';
 
 test('a second server on a volume above a kept one is refused in the same round', async () => {
@@ -41,4 +42,18 @@ test.each([
     steps: [change({ image: 'postgres:17.1' })],
   });
   expect(tokens.handovers).toBe(1);
+});
+
+test("a rename back is refused if that name's kept volume would cover the files", async () => {
+  const [first, second] = serviceNames;
+  const renamed = { name: second, image: 'site:empty-above', mounts: [volume('d', '/srv')] };
+  let said = '';
+  await playScript({
+    first: { image: 'site:empty-1' },
+    steps: [
+      change(renamed, { consents: true, keepsStrays: true }),
+      async (commands) => ({ said } = await commands.change({ name: first })),
+    ],
+  });
+  expect(said).toContain('--leave-volume shop_d');
 });
