@@ -14,6 +14,8 @@ export interface StackFile {
 export const stackLabel = 'com.docker.stack.namespace';
 export const stickyLabel = 'tscluster.sticky';
 export const leaveLabel = 'tscluster.leave-volume';
+/** As in Docker, a deploy that looks up no image keeps the service's while this label has the file's. */
+const imageLabel = 'com.docker.stack.image';
 export const numberVariable = 'RELEASE';
 
 /** Returns the name of the volume, or the path on the host. */
@@ -80,7 +82,7 @@ export function listUpdateFlags(file: StackFile, before: Release): readonly stri
       ...Object.entries(listVolumeLabels(stack, mount)).map(([name, value]) => `volume-label=${name}=${value}`),
     ].filter(Boolean);
   return [
-    `--image ${release.image}`,
+    `--image ${release.image} --label-add ${imageLabel}=${release.image}`,
     ...(release.pgData === undefined ? ['--env-rm PGDATA'] : []),
     ...listVariables(file).map((variable) => `--env-add ${variable}`),
     ...removed.map(({ target }) => `--mount-rm ${target}`),
@@ -103,7 +105,11 @@ export function changeSpec(spec: ServiceSpec, file: StackFile, leaves: readonly 
     }),
   );
   const ContainerSpec = { ...spec.TaskTemplate.ContainerSpec, Image: release.image, Env: listVariables(file), Mounts };
-  const Labels = { ...spec.Labels, ...(leaves.length > 0 && { [leaveLabel]: leaves.join() }) };
+  const Labels = {
+    ...spec.Labels,
+    [imageLabel]: release.image,
+    ...(leaves.length > 0 && { [leaveLabel]: leaves.join() }),
+  };
   return { ...spec, Labels, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } };
 }
 
