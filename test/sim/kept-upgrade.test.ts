@@ -1,6 +1,8 @@
 /** The upgrade from 0.9.0 unmounts no kept volume that a task uses. */
 import { expect, test } from 'vitest';
+import { forgetServices } from '../../src/manager/writes/removed.ts';
 import type { KeptVolume } from '../../src/model/volumes/kept.ts';
+import { listRemoved } from '../../src/model/volumes/removed.ts';
 import { makeScene, routed, site } from './kept-scene.ts';
 
 /** The `convertedUpTo` that each leader of 0.9.0 stores, also after a later one has led. */
@@ -16,6 +18,7 @@ async function makeUpgrade() {
   /** Changes the records to what a leader of 0.9.0 would have stored. */
   const storeAsBefore = async (change: Partial<KeptVolume>) => {
     const stored = world.leader().process.store.transact((tx) => {
+      forgetServices(tx, listRemoved(tx.cluster()));
       tx.update('cluster', { ...tx.cluster(), convertedUpTo: lastReleaseCount });
       for (const volume of tx.list('volume'))
         if (volume.keptFor) tx.update('volume', { ...volume, keptFor: { ...volume.keptFor, ...change } });
