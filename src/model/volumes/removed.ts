@@ -39,8 +39,13 @@ export function listRemoved(cluster: RemovedServices = {}): readonly RemovedServ
   return Object.keys(cluster).flatMap((key) => (isRemovedKey(key) && cluster[key]) || []);
 }
 
+/** Each removal adds up all records, and a record never changes. */
+const knownBytes = new WeakMap<RemovedService, number>();
+
 export function measureRecord(record: RemovedService): number {
-  return Buffer.byteLength(JSON.stringify(record));
+  const bytes = knownBytes.get(record) ?? Buffer.byteLength(JSON.stringify(record));
+  knownBytes.set(record, bytes);
+  return bytes;
 }
 
 /** Lists the oldest records, without which the others are within the bound. */
