@@ -57,3 +57,16 @@ test("a rename back is refused if that name's kept volume would cover the files"
   });
   expect(said).toContain('--leave-volume shop_d');
 });
+
+test('a volume that moves read-only to the place of a mount below it is refused too', async () => {
+  const uploads = '/srv/data/uploads';
+  let said = '';
+  await playScript({
+    first: { mounts: [volume('d'), volume('e', uploads)] },
+    steps: [
+      async (commands) =>
+        ({ said } = await commands.change({ mounts: [{ ...volume('d', uploads), isReadOnly: true }] })),
+    ],
+  });
+  expect(said).toContain('--leave-volume shop_d');
+});
