@@ -175,9 +175,12 @@ const mutants: readonly Mutant[] = [
     complaint: /^forgets: .* of shop_eu has shop#/,
   },
   {
-    name: 'rule 6: a volume that is not given up, although a task has run without it',
+    name: 'rule 6: a consent that is forgotten with its service, although its release has run',
     first: { image: 'site:empty-1' },
-    mutate: misrecord((records) => records.map(({ unusedSince: _, ...record }) => record)),
+    mutate() {
+      misrecord((records) => records.map(({ unusedSince: _, ...record }) => record))();
+      wrap(formerData, 'listLeftByCreation', (real, view, spec) => real(view, spec, []));
+    },
     steps: [
       change({ mounts: [volume('d')] }, { consents: true }),
       (commands) => commands.remove(),

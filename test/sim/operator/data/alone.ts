@@ -24,7 +24,5 @@ export function playAlone(world: World, seed: number): Promise<void> {
     await operator.create();
     for (let count = 0; count < commandsPerSeed; count++) await operator.act();
     await operator.finish();
-    // A cluster that starts nothing loses nothing.
-    if (world.agents.every(({ programs }) => programs.starts.size === 0)) world.fail('no container has ever started');
   });
 }

@@ -16,7 +16,7 @@ export interface Place {
   /** From the root of the source. */
   readonly path: string;
   readonly isReadOnly: boolean;
-  /** The source had files when the container started. */
+  /** It is a bind that had files when the container started. */
   readonly hadFiles: boolean;
 }
 
@@ -33,6 +33,7 @@ export class Container {
   /** Those at which an image may have a file. */
   readonly codePlaces: readonly Place[];
   readonly #world: World;
+  readonly #filledBinds: ReadonlySet<string>;
 
   constructor(world: World, task: AssignedTask, host: AgentHost, release: Release) {
     this.#world = world;
@@ -40,8 +41,9 @@ export class Container {
     this.host = host;
     this.release = release;
     this.startedAt = world.clock.monotonic();
-    this.places = listFiles(release).map((file) => this.#locate(file));
-    this.codePlaces = codeFiles.map((file) => this.#locate(file));
+    this.#filledBinds = new Set(this.#getTexts({ kind: 'bind' }).keys());
+    this.places = listFiles(release).map((file) => this.locate(file));
+    this.codePlaces = codeFiles.map((file) => this.locate(file));
   }
 
   get name(): string {
@@ -52,13 +54,13 @@ export class Container {
   get refusesToStart(): boolean {
     const { image, pgData } = this.release;
     if (image !== 'postgres:18' || pgData !== undefined || this.read(this.places[0]) !== '') return false;
-    return this.#locate(postgresFolder).target === postgresFolder;
+    return this.locate(postgresFolder).target === postgresFolder;
   }
 
   /** Whether `place` is in a `VOLUME` of the image that hides a part of the mount with `earlier`. */
   covers(place: Place, earlier: Place): boolean {
     const isOfImage = place.kind === 'anonymous' && !this.release.mounts.some(({ target }) => target === place.target);
-    return isOfImage && this.#locate(posix.dirname(place.target)).source === earlier.source;
+    return isOfImage && this.locate(posix.dirname(place.target)).source === earlier.source;
   }
 
   read(place: Place): string {
@@ -89,11 +91,11 @@ export class Container {
     return kind === 'scratch' ? undefined : disk.contents;
   }
 
-  #locate(file: string): Place {
+  locate(file: string): Place {
     const { mount, path = '' } = this.host.volumes.disk.locate(this.task, file) ?? {};
     const { Type, Source: source = '', Target: target = '/', ReadOnly: isReadOnly = false } = mount ?? {};
     const isNamed = this.release.mounts.some((one) => one.target === target && one.source);
     const kind = { volume: isNamed ? 'named' : 'anonymous', bind: 'bind' }[Type] ?? 'scratch';
-    return { kind, source, target, path, isReadOnly, hadFiles: Boolean(this.#getTexts({ kind })?.get(source)) };
+    return { kind, source, target, path, isReadOnly, hadFiles: kind === 'bind' && this.#filledBinds.has(source) };
   }
 }

@@ -40,13 +40,15 @@ export function followsImage(container: Container, place: Place): boolean {
 export interface Miss {
   /** Where it has looked. */
   readonly place: Place;
+  /** What it has at the target of the token's mount. */
+  readonly successor: Place;
   /** Those between the release of the token's holder and its own. */
   readonly changes: readonly Change[];
   /** The place has come without a line of the file: with the image, or with the end of a consent. */
   readonly isUnwritten: boolean;
 }
 
-export function findExcuse(debt: Debt, { place, changes, isUnwritten }: Miss): string | undefined {
+export function findExcuse(debt: Debt, { place, successor, changes, isUnwritten }: Miss): string | undefined {
   const moves = changes.filter(({ release }) => leadsElsewhere(debt, debt.holder.release, release));
   if (changes.some(({ leaves }) => leaves.has(debt.place.source))) return 'a command has named its volume';
   const movesItself = (one: Change) =>
@@ -57,7 +59,7 @@ export function findExcuse(debt: Debt, { place, changes, isUnwritten }: Miss): s
   if ([...moves, ...others].some(({ sentAt }) => sentAt < debt.knownAt))
     return 'the first write has followed the verdict';
   if (changes.slice(0, -1).some(({ release }) => onlyReads(release, debt))) return 'a release has only read its volume';
-  if (moves.length > 0 && place.kind === 'bind' && place.source !== debt.place.source && place.hadFiles)
+  if (moves.length > 0 && [place, successor].some((one) => one.hadFiles && one.source !== debt.place.source))
     return 'the operator has bound a folder with files in its place';
   const isCovered = (place.kind === 'scratch' || place.isReadOnly) && findPathBelow(debt.place.target, place.target);
   return isCovered && changes.length > 0 ? 'the operator has put a tmpfs or a read-only volume below' : undefined;

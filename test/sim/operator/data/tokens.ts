@@ -261,7 +261,12 @@ export class Tokens {
     const own = changes.findLastIndex((one, at) => isOf(holder, one) && at <= end);
     const isCovered = container.covers(place, debt.place);
     const hasReturned = place.kind === 'anonymous' && changes.some(({ leaves }) => leaves.has(place.source));
-    const miss = { place, changes: changes.slice(own + 1, end + 1), isUnwritten: isCovered || hasReturned };
+    const miss = {
+      place,
+      successor: container.locate(debt.place.target),
+      changes: changes.slice(own + 1, end + 1),
+      isUnwritten: isCovered || hasReturned,
+    };
     const excuse = this.#findMishap(debt) ?? findExcuse(debt, miss);
     const text = `${container.name} lacks ${token}of ${holder.name} in ${debt.place.source}`;
     if (excuse === undefined && isCovered && isHiddenByImage(debt, container.release, place)) {
