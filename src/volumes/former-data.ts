@@ -82,7 +82,7 @@ export function listUnrecordedServices(
   if (findOwnRecord(records, spec) !== undefined) return [];
   const kept = listOrphanedVolumes(view, spec).filter(
     ({ repository, service }) =>
-      repository === readRepository(spec) && !records.some((one) => one.spec.Name === service),
+      repository === readRepository(spec) && !listOfStack(records, spec).some((one) => one.spec.Name === service),
   );
   return Array.from(
     Map.groupBy(kept, ({ service }) => service),

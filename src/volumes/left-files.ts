@@ -74,6 +74,8 @@ export function findLeftFiles(sight: Sight, place: LeftPlace): LeftData | undefi
 
 /** Adds what only its node knows of a service without a record: a volume's labels and target. */
 function completeFormer(sight: Sight, { spec }: LeftPlace, left: LeftData, facts?: VolumeFacts): LeftData | undefined {
+  // A service of another stack may have had the same name.
+  if (![undefined, spec.Labels[stackLabel]].includes(facts?.labels[stackLabel])) return undefined;
   const target = facts?.usedBy.startsWith(`${spec.Name}.`) ? facts.target : undefined;
   const Labels = facts?.labels ?? { [stackLabel]: spec.Labels[stackLabel] ?? '' };
   const current = { ...left.current, Target: target ?? left.path, VolumeOptions: { Labels } };

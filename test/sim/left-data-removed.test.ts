@@ -30,6 +30,20 @@ test('after stack rm, no mount with files is dropped, under the same name or a n
   expect([listNames(app.scene), app.read('/e', 'app_b'), app.holds('app_d', 'text')]).toEqual([[], 'more', true]);
 });
 
+test('two stacks whose services have the same name each keep their own record', async () => {
+  const app = await makeApp();
+  const [ours, theirs, other] = [{ eu_a: plain('d:/d') }, { a: plain('d:/d') }, { stack: 'app_eu' }];
+  await app.deploy(ours);
+  await app.write('ours', '/d', app.tasks('app_eu_a')[0]);
+  await app.scene.sh(remove);
+  await app.deploy(theirs, '', { d: {} }, other);
+  await app.write('theirs', '/d', app.tasks('app_eu_a')[0]);
+  await app.scene.sh('stack rm --detach=false app_eu');
+  await app.expectRefused('app_d', { removed: { eu_a: plain() } });
+  await app.deploy(ours);
+  expect(app.read('/d', 'app_eu_a')).toBe('ours');
+});
+
 test('the same file passes, whatever was left or pruned before stack rm', async () => {
   const app = await makeApp();
   const tmpfs = plain({ type: 'tmpfs', target: '/d' });

@@ -32,7 +32,7 @@ export function rememberService(tx: Transaction, service: Service): void {
       listKinKeys(spec).some((key) => [...tx.servicesBy('data', key)].length > 0));
   const record = mayHaveData(service) || hasKinWithData() ? describeRemoved(tx, service, tx.now) : undefined;
   if (record === undefined || measureRecord(record) > recordBytesMax) return;
-  const next = [...records.filter((one) => one.spec.Name !== spec.Name), record];
+  const next = [...records.filter((one) => formatRemovedKey(one.spec) !== formatRemovedKey(spec)), record];
   putRecords(tx, next, listSurplus(next));
 }
 
@@ -78,7 +78,7 @@ function putRecords(tx: Transaction, all: readonly RemovedService[], ended: read
   const isSame = before.length === records.length && before.every((one, at) => one === records[at]);
   if (cluster === undefined || isSame) return;
   const rest = { ...cluster };
-  for (const { spec } of before) Reflect.deleteProperty(rest, formatRemovedKey(spec.Name));
-  const fields = Object.fromEntries(records.map((one) => [formatRemovedKey(one.spec.Name), one]));
+  for (const { spec } of before) Reflect.deleteProperty(rest, formatRemovedKey(spec));
+  const fields = Object.fromEntries(records.map((one) => [formatRemovedKey(one.spec), one]));
   tx.update('cluster', { ...rest, ...fields });
 }

@@ -3,6 +3,7 @@
  * of it. `design/stacks.md` has the reasons. Pure.
  */
 
+import { stackLabel } from '../services/labels.ts';
 import type { ServiceSpec } from '../spec.ts';
 
 export interface RemovedService {
@@ -27,8 +28,9 @@ export const removedBytesMax = 512 * 1024;
 /** A service whose record would be larger gets none. */
 export const recordBytesMax = 16 * 1024;
 
-export function formatRemovedKey(service: string): `removed:${string}` {
-  return `removed:${service}`;
+/** Has the stack too: `eu_web` of the stack `shop` has the same name as `web` of `shop_eu`. */
+export function formatRemovedKey({ Name, Labels }: ServiceSpec): `removed:${string}` {
+  return `removed:${Labels[stackLabel] ?? ''}/${Name}`;
 }
 
 export function isRemovedKey(key: string): key is `removed:${string}` {
