@@ -9,6 +9,7 @@ test('the tag 18 is refused while the mount of 17 has files, and the database ru
   const withImage = (image: string, more = {}) => db(`d:${pg}`, { image, ...more });
   await app.expectRefused('app_d', {
     18: withImage('postgres:18'),
+    'the same volume at the new place': db('d:/var/lib/postgresql', { image: 'postgres:18' }),
     alpine: withImage('postgres:18.3-alpine'),
     pgvector: withImage('pgvector/pgvector:pg18'),
   });
@@ -25,4 +26,17 @@ test('a first deploy of 18 with the mount of 17 can be corrected without a conse
   const app = await makeApp();
   await app.deploy(db(`d:${pg}`, { image: 'postgres:18' }));
   await app.deploy(db('d:/var/lib/postgresql', { image: 'postgres:18' }));
+});
+
+test('the files of 18 are left by another major version, but not by a tag that may be 18', async () => {
+  const app = await makeApp();
+  const withImage = (image: string, more = {}) => db('d:/var/lib/postgresql', { image, ...more });
+  await app.deploy(withImage('postgres:18'));
+  await app.write('rows', '/var/lib/postgresql');
+  await app.expectRefused('app_d', { 17: db(`d:${pg}`), 19: withImage('postgres:19') });
+  await app.expectPassing({
+    latest: withImage('postgres'),
+    'a minor version': withImage('postgres:18.3-alpine'),
+    'PGDATA as it was': withImage('postgres:18', { environment: { PGDATA: '/var/lib/postgresql/18/docker' } }),
+  });
 });
