@@ -32,7 +32,10 @@ export interface Change {
 
 /** Whether the operator has said that the volume follows the image, by mounting data amid the image's files. */
 export function followsImage(container: Container, place: Place): boolean {
-  const isData = ({ source, isReadOnly, target }) => source && !isReadOnly && findPathBelow(place.target, target);
+  // An anonymous volume is data too, once an earlier task has handed it over.
+  const isHandedOver = (target: string) => !container.locate(target).source.startsWith(`${container.task.id}-`);
+  const isData = ({ type, source, isReadOnly, target }) =>
+    (source || (type === 'volume' && isHandedOver(target))) && !isReadOnly && findPathBelow(place.target, target);
   return container.isFilled(place) && container.release.mounts.some(isData);
 }
 

@@ -57,7 +57,9 @@ export class Tokens {
   readonly #restored = new Set<string>();
   /** The names of their volumes begin with that of a stack, or with a task's id. */
   readonly #prefixes = new Set<string>();
-  readonly #lasting = new Set<Release>();
+  /** The latest start of a container that has lasted, and the latest consent, by release. */
+  readonly #lastingSince = new Map<Release, number>();
+  readonly #consentedAt = new Map<Release, number>();
   #count = 0;
 
   constructor(world: World) {
@@ -73,9 +75,9 @@ export class Tokens {
     return this.#getStory(stack);
   }
 
-  /** Whether a container of the file's release has run for long enough that the cluster counts on it. */
+  /** Whether a container has run on the file and its consents, for long enough that the cluster counts on it. */
   hasRun({ release }: StackFile): boolean {
-    return this.#lasting.has(release);
+    return this.#lastingSince.get(release) >= (this.#consentedAt.get(release) ?? 0);
   }
 
   /** Call before a command is sent. `leaves` are the volumes and paths that it names. */
@@ -84,6 +86,7 @@ export class Tokens {
     sent.at = this.#now;
     this.#prefixes.add(`${file.stack}_`);
     for (const name of leaves) sent.leaves.add(name);
+    if (leaves.length > 0) this.#consentedAt.set(file.release, this.#now);
   }
 
   /** The operator deletes the stack's volumes. */
@@ -142,7 +145,8 @@ export class Tokens {
   step(): void {
     for (const container of this.#running) {
       this.#adopt(container);
-      if (this.#now - container.startedAt > reportMs) this.#lasting.add(container.release);
+      const { release, startedAt } = container;
+      if (this.#now - startedAt > reportMs) this.#lastingSince.set(release, startedAt);
     }
     for (const { debts } of this.#stories.values())
       for (const debt of debts.values()) {
