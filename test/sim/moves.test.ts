@@ -291,7 +291,7 @@ describe('after a restore', () => {
   test('a task whose volume was deleted starts empty only when its owner says so', async () => {
     const run = await withDb();
     const restore = await run.backUp();
-    await run.put(specOf('db', []));
+    await run.put(specOf('db', [], [], { Labels: { 'tscluster.leave-volume': 'data' } }));
     run.world.files.giveUp('data', { text: '' });
     expect(await run.call('volume.remove', { name: 'data', force: false })).toBe('');
     await restore();
