@@ -161,7 +161,8 @@ interface NextPlace {
 
 function inspectNext(sight: Sight, place: LeftPlace, site: Site): NextPlace {
   const { spec, current, next, path, movedFrom } = place;
-  if (!next?.Source || next.Source === current.Source) return {};
+  // A new image that is the cause may have its own `VOLUME` there, which hides the mount above it.
+  if (!next?.Source || next.Source === current.Source || place.filledBy !== undefined) return {};
   const own = locate(site.node, next.Source, { spec }, site.slot);
   const folder = readFolder(next, path);
   if (next.Type === 'bind') {

@@ -12,6 +12,8 @@ const images = {
   'site:3': {},
   'seeded:1': { '/d': 'seed 1' },
   'seeded:2': { '/d': 'seed 2' },
+  'nested:1': { '/b/d': 'seed 1' },
+  'nested:2': { '/b/d': 'seed 2' },
   'postgres:17': { [pg]: '' },
   'postgres:18': { '/var/lib/postgresql': '' },
 };

@@ -175,3 +175,15 @@ test("a secret's rotation is not judged", async () => {
   await scene.until('the task is replaced', () => app.tasks('web').some(({ id }) => id !== before));
   expect([spy.mock.calls.length, app.read('/d', 'web'), app.holds(name, 'text')]).toEqual([0, 'text', true]);
 });
+
+test('a database that had just got replicas returns with them, though only the first has a volume', async () => {
+  const app = await makeApp();
+  await app.deploy(db(undefined, { 'x-sticky': false }));
+  const name = await app.write('rows', pg);
+  const three = db(undefined, { deploy: { replicas: 3 } });
+  await app.deploy(three);
+  await app.scene.sh(remove);
+  await app.deploy(three);
+  const first = app.tasks().find(({ slot }) => slot === 1);
+  expect(first.spec.ContainerSpec.Mounts).toMatchObject([{ Source: name, Target: pg }]);
+});
