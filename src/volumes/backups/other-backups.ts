@@ -7,9 +7,10 @@
 import { listed } from '../../lib/listed.ts';
 import { plural } from '../../lib/text.ts';
 import { otherBackupsPage } from '../../model/backups/settings.ts';
+import { formatNodeCommand } from '../../model/cluster/node-command.ts';
 import type { BackupRun, OtherBackups } from '../../model/messages/backups.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { hostnameOf } from '../../tasks/name.ts';
+import { hostnameOf, nodeReference } from '../../tasks/name.ts';
 import { formatAge } from './backups.ts';
 
 /** Describes the backups of other clusters among `runs`. Undefined: there are none. */
@@ -44,12 +45,20 @@ function hasRecordedBackup(view: ClusterView): boolean {
   return [...view.list('backup')].some(({ folders }) => folders.some(({ last }) => last !== undefined));
 }
 
+/** The most nodes that get a command of their own. */
+const leavesMax = 10;
+
 /**
  * Gives the ways that keep this cluster, and then the commands that replace it with the other
  * cluster.
  */
 function adviseOnRestore(view: ClusterView, clusterCount: number): string {
-  const hosts = [...view.list('node')].map(hostnameOf).sort();
+  const nodes = [...view.list('node')];
+  const leaves = nodes
+    .map((node) => `    ${formatNodeCommand('leave --force', nodeReference(view, node))}    # on ${hostnameOf(node)}`)
+    .sort()
+    .slice(0, leavesMax);
+  if (nodes.length > leavesMax) leaves.push('    # and likewise on each other node of this cluster');
   const services = [...view.list('service')].map(({ spec }) => spec.Name).sort();
   const ofServices =
     services.length === 0 ? 'no service' : `${plural(services.length, 'service')} (${listed(services)})`;
@@ -58,7 +67,7 @@ function adviseOnRestore(view: ClusterView, clusterCount: number): string {
 To bring the old cluster back with all its data, first make sure that it is gone for good, since a restore takes over every node of it that it can reach.
 The commands below discard this cluster: it has ${ofServices}, and its secrets, configs, networks and settings go too. The files of its volumes stay on the hosts. Keep your restic.env at hand, and run as root:
 
-    tscluster leave --force --node NAME    # on each node of this cluster, with its name: ${listed(hosts)}
+${leaves.join('\n')}
     tscluster restore --from restic.env    # on one of them; it prints the remaining steps${choice}
 `;
 }
