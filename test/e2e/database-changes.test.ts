@@ -211,23 +211,25 @@ describe.skipIf(lacksPostgres || dockers.length === 0)('a change of a database o
     expect(await stack.hasRow('pg')).toBe(true);
   });
 
-  test.runIf(isAll)('deletes nothing with the consent to a rename', async () => {
-    const stack = await Stack.open();
-    const [renamed, flags] = [{ ...otherVolume, key: 'pg' }, '--prune'];
-    await stack.consent(ourDeploy, renamed, await stack.refuse(ourDeploy, renamed, { flags }), flags);
-    expect(await stack.hasRow('pg')).toBe(false);
-    await stack.consent(ourDeploy, unchanged, await stack.refuse(ourDeploy, unchanged, { flags }), flags);
-    expect(await stack.hasRow()).toBe(true);
-  });
+  if (isAll)
+    test('deletes nothing with the consent to a rename', async () => {
+      const stack = await Stack.open();
+      const [renamed, flags] = [{ ...otherVolume, key: 'pg' }, '--prune'];
+      await stack.consent(ourDeploy, renamed, await stack.refuse(ourDeploy, renamed, { flags }), flags);
+      expect(await stack.hasRow('pg')).toBe(false);
+      await stack.consent(ourDeploy, unchanged, await stack.refuse(ourDeploy, unchanged, { flags }), flags);
+      expect(await stack.hasRow()).toBe(true);
+    });
 
-  test.runIf(isAll)('keeps the rows through a rename with its volume, and through "stack rm"', async () => {
-    const stack = await Stack.open();
-    const renamed = { ...unchanged, key: 'pg' };
-    await stack.apply(ourDeploy, renamed, { flags: '--prune' });
-    expect(await stack.hasRow('pg')).toBe(true);
-    await ok(`stack rm --detach=false ${stack.name}`);
-    for (const client of [ourDeploy, dockerDeploy]) await stack.refuse(client, { ...noMount, key: 'pg' });
-    await stack.apply(dockerDeploy, renamed);
-    expect(await stack.hasRow('pg')).toBe(true);
-  });
+  if (isAll)
+    test('keeps the rows through a rename with its volume, and through "stack rm"', async () => {
+      const stack = await Stack.open();
+      const renamed = { ...unchanged, key: 'pg' };
+      await stack.apply(ourDeploy, renamed, { flags: '--prune' });
+      expect(await stack.hasRow('pg')).toBe(true);
+      await ok(`stack rm --detach=false ${stack.name}`);
+      for (const client of [ourDeploy, dockerDeploy]) await stack.refuse(client, { ...noMount, key: 'pg' });
+      await stack.apply(dockerDeploy, renamed);
+      expect(await stack.hasRow('pg')).toBe(true);
+    });
 });
