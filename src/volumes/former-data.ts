@@ -57,16 +57,17 @@ export function listLeftByRename(view: ClusterView, spec: ServiceSpec, gone: rea
 
 /**
  * Lists the recorded services of the spec's stack that do not come back in `view`. A service with
- * a record of its own takes the place of none of them.
+ * a record of its own takes the place only of those that have come after its removal. The others
+ * have run beside it, so the same file passes after `stack rm`.
  */
 export function listRecordedServices(
   view: ClusterView,
   spec: ServiceSpec,
   records: readonly RemovedService[],
 ): readonly Former[] {
-  if (findOwnRecord(records, spec) !== undefined) return [];
+  const goneSince = findOwnRecord(records, spec)?.removedAt ?? Number.NEGATIVE_INFINITY;
   return listOfStack(records, spec)
-    .filter((one) => view.serviceByName(one.spec.Name) === undefined)
+    .filter((one) => one.createdAt > goneSince && view.serviceByName(one.spec.Name) === undefined)
     .map((one) => recall(one, listInheritedVolumes(view, one.spec)));
 }
 

@@ -29,6 +29,7 @@ export function describeRemoved(view: ClusterView, service: Service, removedAt: 
   return {
     spec: { Name: spec.Name, Labels, Mode: spec.Mode, TaskTemplate: { ContainerSpec } },
     ...defined({ folder }),
+    createdAt: service.meta.createdAt,
     removedAt,
   };
 }

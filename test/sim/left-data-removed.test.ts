@@ -44,6 +44,19 @@ test('two stacks whose services have the same name each keep their own record', 
   expect(app.read('/d', 'app_eu_a')).toBe('ours');
 });
 
+test('a rename back to the name of an earlier record is judged as a rename', async () => {
+  const app = await makeApp();
+  await app.deploy({ b: plain('e:/d') });
+  await app.scene.sh(remove);
+  await app.deploy({ a: plain('d:/d') }, '--leave-volume app_e');
+  await app.deploy({ a: plain('d:/d'), b: plain('e:/d') });
+  await app.scene.sh('service rm app_b', 'service rm app_a');
+  await app.deploy({ a: plain('d:/d') });
+  await app.write('text');
+  await app.scene.sh(remove);
+  await app.expectRefused('app_d', { 'renamed back': { b: plain('e:/d') } });
+});
+
 test('the same file passes, whatever was left or pruned before stack rm', async () => {
   const app = await makeApp();
   const tmpfs = plain({ type: 'tmpfs', target: '/d' });

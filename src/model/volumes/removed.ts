@@ -12,6 +12,7 @@ export interface RemovedService {
   /** Where a known database wrote. The settings that said so may be secret. */
   readonly folder?: string;
   /** Ms since the epoch. */
+  readonly createdAt: number;
   readonly removedAt: number;
 }
 
