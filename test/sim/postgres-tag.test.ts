@@ -22,6 +22,14 @@ test('the tag 18 is refused while the mount of 17 has files, and the database ru
   expect(app.read(pg)).toBe('rows');
 });
 
+test("17's volume gets the right path by the printed commands, in place of the kept one below it", async () => {
+  const app = await makeApp();
+  await app.deploy(db('d:/var/lib/postgresql'));
+  await app.write('rows', pg);
+  await app.follow(await app.refuse(db(`d:${pg}`)), () => app.deploy(db(`d:${pg}`)));
+  expect(app.read(pg)).toBe('rows');
+});
+
 test('a first deploy of 18 with the mount of 17 can be corrected without a consent', async () => {
   const app = await makeApp();
   await app.deploy(db(`d:${pg}`, { image: 'postgres:18' }));
