@@ -158,6 +158,18 @@ const mutants: readonly Mutant[] = [
     complaint: freezes,
   },
   {
+    name: 'rule 6: a rollback that brings back a left volume, although it undoes no consent',
+    first: { image: 'site:empty-1' },
+    mutate: () => wrap(keptModel, 'reviveKeptVolumes', (real, keeper, at) => real(keeper, { ...at, to: 0 })),
+    steps: [
+      change({ replicas: 2 }, { consents: true }),
+      change({ replicas: 1, image: 'site:empty-2' }),
+      change({ image: 'site:empty-1' }),
+      (commands) => commands.rollBack(),
+    ],
+    complaint: forgets,
+  },
+  {
     name: 'rule 6: the only replica left whose volume counts as given up',
     first: { image: 'site:empty-1', replicas: 2, hasRoute: true },
     mutate: misrecord((records) => records.map((record) => ({ ...record, unusedSince: 1 }))),

@@ -49,14 +49,17 @@ export interface Miss {
   readonly changes: readonly Change[];
   /** The place has come without a line of the file: with the image, or with the end of a consent. */
   readonly isUnwritten: boolean;
+  /** A rollback has undone the consent by which the token's volume had replaced another. */
+  readonly isDisplaced: boolean;
 }
 
-export function findExcuse(debt: Debt, { place, successor, changes, isUnwritten }: Miss): string | undefined {
+export function findExcuse(debt: Debt, miss: Miss): string | undefined {
+  const { place, successor, changes, isUnwritten, isDisplaced } = miss;
   const moves = changes.filter(({ release }) => leadsElsewhere(debt, debt.holder.release, release));
   if (changes.some(({ leaves }) => leaves.has(debt.place.source))) return 'a command has named its volume';
   const movesItself = (one: Change) =>
     leadsElsewhere(debt, (changes[changes.indexOf(one) - 1] ?? debt.holder).release, one.release);
-  if (moves.some((one) => one.kind === 'rollback' && movesItself(one)))
+  if (isDisplaced || moves.some((one) => one.kind === 'rollback' && movesItself(one)))
     return 'a rollback has asked for another image or mount';
   const others = changes.filter(({ kind }) => kind === 'creation' || isUnwritten);
   if ([...moves, ...others].some(({ sentAt }) => sentAt < debt.knownAt))

@@ -9,7 +9,7 @@
  */
 import type { AssignedTask } from '../../../../src/model/messages/assignment.ts';
 import type { Service } from '../../../../src/model/objects.ts';
-import type { TaskSpec } from '../../../../src/model/spec.ts';
+import type { ServiceSpec, TaskSpec } from '../../../../src/model/spec.ts';
 import { TaskState } from '../../../../src/model/task-state.ts';
 import type { ChangeEvent } from '../../../../src/model/view.ts';
 import type { AgentHost } from '../../agent-host.ts';
@@ -24,6 +24,9 @@ const never = Number.POSITIVE_INFINITY;
 const reportMs = 6_000;
 const writeEveryMs = 4_000;
 
+/** Equal for two specs that differ only in their size. */
+const formatSpec = ({ Name, Labels, TaskTemplate }: ServiceSpec) => JSON.stringify([Name, Labels, TaskTemplate]);
+
 /** What has happened to one stack. */
 class Story {
   readonly changes: Change[] = [];
@@ -35,6 +38,12 @@ class Story {
   file: StackFile | undefined;
   /** The last number of replicas above zero. */
   size = 1;
+  /** When each spec was first stored. */
+  readonly firstStoredAt = new Map<string, number>();
+  /** When the operator has named an anonymous volume with `--leave-volume`. */
+  readonly consentTimes: number[] = [];
+  /** A rollback has asked for the volume that these containers had replaced by such a consent. */
+  readonly displaced = new Set<Container>();
   /** Until then the service has had several replicas, or `x-sticky: false`. */
   disposableUntil = -never;
 }
@@ -86,6 +95,7 @@ export class Tokens {
     sent.at = this.#now;
     this.#prefixes.add(`${file.stack}_`);
     for (const name of leaves) sent.leaves.add(name);
+    if (leaves.some((name) => /^\w{25}-\d+$/.test(name))) this.#getStory(file.stack).consentTimes.push(this.#now);
     if (leaves.length > 0) this.#consentedAt.set(file.release, this.#now);
   }
 
@@ -178,6 +188,8 @@ export class Tokens {
       const kind = before === undefined ? 'creation' : isReturn ? 'rollback' : 'update';
       story.changes.push({ serviceId, release: file.release, leaves, sentAt, kind });
     } else if (file.release !== story.file.release) return; // a renamed service that is yet to be removed
+    if (before !== undefined && before.spec !== spec) this.#noteUndoneConsent(story, spec);
+    story.firstStoredAt.getOrInsert(formatSpec(spec), this.#now);
     const replicas = spec.Mode.Replicated.Replicas;
     story.file = { ...file, replicas, isSticky: spec.Labels[stickyLabel] !== 'false' };
     story.size = replicas || (before === undefined ? 1 : story.size);
@@ -188,6 +200,13 @@ export class Tokens {
     story.disposableUntil = never;
     story.debts.clear();
     story.heirs = [];
+  }
+
+  /** A rollback to a spec from before a consent asks for another mount, though no line of it shows that. */
+  #noteUndoneConsent({ firstStoredAt, consentTimes, heirs, displaced }: Story, spec: ServiceSpec): void {
+    const storedAt = this.expectsRollback ? firstStoredAt.get(formatSpec(spec)) : undefined;
+    const undoneAt = consentTimes.find((at) => at > (storedAt ?? never)) ?? never;
+    for (const heir of heirs) if (heir.startedAt >= undoneAt) displaced.add(heir);
   }
 
   #checkStrangers(container: Container): void {
@@ -255,7 +274,7 @@ export class Tokens {
   }
 
   /** Returns whether the container finds the token. */
-  #checkDebt({ changes }: Story, debt: Debt, container: Container, place: Place): boolean {
+  #checkDebt({ changes, displaced }: Story, debt: Debt, container: Container, place: Place): boolean {
     const { token, holder } = debt;
     const found = container.read(place);
     if (found.includes(token)) return true;
@@ -270,6 +289,7 @@ export class Tokens {
       successor: container.locate(debt.place.target),
       changes: changes.slice(own + 1, end + 1),
       isUnwritten: isCovered || hasReturned,
+      isDisplaced: displaced.has(holder) && debt.place.kind === 'anonymous',
     };
     const excuse = this.#findMishap(debt) ?? findExcuse(debt, miss);
     const text = `${container.name} lacks ${token}of ${holder.name} in ${debt.place.source}`;
