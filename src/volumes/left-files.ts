@@ -161,6 +161,8 @@ interface NextPlace {
 
 function inspectNext(sight: Sight, place: LeftPlace, site: Site): NextPlace {
   const { spec, current, next, path, movedFrom } = place;
+  // The printed commands import the inner mount's files, in place of those that the volume had.
+  if (place.replacesInner) return { isFilled: readContents(sight, current, site, '').facts?.usedBy === importUser };
   // A new image that is the cause may have its own `VOLUME` there, which hides the mount above it.
   if (!next?.Source || next.Source === current.Source || place.filledBy !== undefined) return {};
   const own = locate(site.node, next.Source, { spec }, site.slot);

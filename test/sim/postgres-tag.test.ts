@@ -1,6 +1,6 @@
 /** PostgreSQL 18 writes to another folder than 17, so its tag alone leaves the usual mount behind. */
 import { expect, test } from 'vitest';
-import { db, makeApp, pg } from './left-data-app.ts';
+import { db, makeApp, pg, plain } from './left-data-app.ts';
 
 test('the tag 18 is refused while the mount of 17 has files, and the database runs on', async () => {
   const app = await makeApp();
@@ -28,6 +28,13 @@ test("17's volume gets the right path by the printed commands, in place of the k
   await app.write('rows', pg);
   await app.follow(await app.refuse(db(`d:${pg}`)), () => app.deploy(db(`d:${pg}`)));
   expect(app.read(pg)).toBe('rows');
+});
+
+test('a volume with files of its own does not take the place of an empty one within it', async () => {
+  const app = await makeApp();
+  await app.deploy(plain('d:/d', 'e:/d/uploads'));
+  await app.write('text');
+  await app.expectRefused('app_d', { 'one level down': plain('d:/d/uploads') });
 });
 
 test('a first deploy of 18 with the mount of 17 can be corrected without a consent', async () => {
