@@ -87,6 +87,8 @@ class Stack {
     await ok('node update --availability pause n1');
     await stack.apply(ourDeploy, first);
     await stack.query("create table if not exists notes as select 'kept' as note");
+    // A node finds the first write to an anonymous volume only at its next look.
+    if (first === noMount) await expect.poll(() => ok('volume ls')).toMatch(new RegExp(`${stack.name}_db at `));
     // From now on, a task that nothing holds on the worker may start on the manager.
     await ok('node update --availability active n1');
     return stack;
