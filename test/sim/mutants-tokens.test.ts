@@ -165,6 +165,7 @@ const mutants: readonly Mutant[] = [
       change({ replicas: 2 }, { consents: true }),
       change({ replicas: 1, image: 'site:empty-2' }),
       change({ image: 'site:empty-1' }),
+      change({ image: 'site:empty-2' }),
       (commands) => commands.rollBack(),
     ],
     complaint: forgets,

@@ -49,7 +49,7 @@ export interface Miss {
   readonly changes: readonly Change[];
   /** The place has come without a line of the file: with the image, or with the end of a consent. */
   readonly isUnwritten: boolean;
-  /** A rollback has undone the consent by which the token's volume had replaced another. */
+  /** A rollback has asked for the volume that the token's had replaced: one that was left, or that its image has filled. */
   readonly isDisplaced: boolean;
 }
 

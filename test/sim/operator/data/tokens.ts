@@ -284,12 +284,15 @@ export class Tokens {
     const own = changes.findLastIndex((one, at) => isOf(holder, one) && at <= end);
     const isCovered = container.covers(place, debt.place);
     const hasReturned = place.kind === 'anonymous' && changes.some(({ leaves }) => leaves.has(place.source));
+    const isOlder = container.isFilled(place) && !place.source.startsWith(`${container.task.id}-`);
+    const isBackOnFilled =
+      isOlder && changes[end]?.kind === 'rollback' && holder.release.image !== container.release.image;
     const miss = {
       place,
       successor: container.locate(debt.place.target),
       changes: changes.slice(own + 1, end + 1),
       isUnwritten: isCovered || hasReturned,
-      isDisplaced: displaced.has(holder) && debt.place.kind === 'anonymous',
+      isDisplaced: debt.place.kind === 'anonymous' && (displaced.has(holder) || isBackOnFilled),
     };
     const excuse = this.#findMishap(debt) ?? findExcuse(debt, miss);
     const text = `${container.name} lacks ${token}of ${holder.name} in ${debt.place.source}`;
