@@ -3,7 +3,9 @@
  * rises: the compiler then names each use.
  */
 
+import { isUnreleased } from './services/next-spec.ts';
 import { listSecretVariables, secretVariablesKind } from './services/secret-variables.ts';
+import type { Service } from './services/service.ts';
 import type { Change } from './view.ts';
 import { keptKind } from './volumes/kept.ts';
 
@@ -22,5 +24,20 @@ export const forLastRelease = {
     if (table === 'volume' && object?.keptFor !== undefined) return [keptKind];
     if (table !== 'service' || object === undefined) return [];
     return listSecretVariables(object.spec.TaskTemplate.ContainerSpec).size > 0 ? [secretVariablesKind] : [];
+  },
+  /**
+   * Returns its further fields of a cancellation. Its managers and its client fail without `Kept`,
+   * and its leader runs the migration again for a dependant that neither list has.
+   */
+  describeDependants(dependants: readonly Service[]): object {
+    const describe = ({ spec }: Service): object => ({
+      Service: spec.Name,
+      Image: spec.TaskTemplate.ContainerSpec.Image,
+      Settings: {},
+    });
+    return {
+      Kept: dependants.filter((one) => !isUnreleased(one)).map(describe),
+      Unprepared: dependants.filter(isUnreleased).map(describe),
+    };
   },
 } as const;
