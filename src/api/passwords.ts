@@ -11,11 +11,12 @@ import { hideServiceVariables } from './variables.ts';
  * services: the others post the spec back as they read it, and would store the masks.
  */
 export function maskService(service: Service): Service {
-  const { spec, previousSpec } = service;
+  const { spec, previousSpec, next } = service;
   return {
     ...service,
     spec: hideServiceVariables(maskServiceSpec(spec)),
     ...(previousSpec && { previousSpec: hideServiceVariables(maskServiceSpec(previousSpec)) }),
+    ...(next?.spec && { next: { ...next, spec: hideServiceVariables(maskServiceSpec(next.spec)) } }),
   };
 }
 

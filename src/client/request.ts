@@ -1,10 +1,14 @@
 /** The parts of requests that several resources share. */
+import { readsQueueHeader } from '../model/messages/api-types.ts';
 import type { Call, Transport } from './transport.ts';
 
 /** `{ name: ['web'] }`: values of one key are ORed, keys are ANDed. */
 export type Filters = Readonly<Record<string, readonly string[]>>;
 
 export const enc = encodeURIComponent;
+
+/** The headers of each request that reads or replaces a service's spec. */
+export const serviceHeaders = { [readsQueueHeader]: '1' };
 
 export async function list<T>(
   http: Transport,
@@ -13,7 +17,7 @@ export async function list<T>(
   query = {},
   signal?: AbortSignal,
 ): Promise<T[]> {
-  const call = { query: { ...query, filters: filterText(filters) }, signal };
+  const call = { query: { ...query, filters: filterText(filters) }, headers: serviceHeaders, signal };
   return (await http.json<T[] | null>('GET', path, call)) ?? [];
 }
 

@@ -43,7 +43,7 @@ test('scaling does not claim the work of an unfinished update', () => {
   ]);
 });
 
-test('a restart behind a failed migration says that it waits, and a rollback does not', () => {
+test('a restart of a new service behind a failed migration says that it waits, and a rollback does not', () => {
   const forecast = { ...nothing, Created: [on('web.1', 'n1'), on('web.2', 'n1')], Replaced: 2 };
   const update = { from: web(2), to: withRestart(web(2)), wait: 'the migration has failed' };
   expect(describeUpdate(forecast, { ...update, rollback: false })).toEqual({

@@ -24,7 +24,7 @@ interface Update extends Change {
   readonly rollback: boolean;
   /** The service keeps an anonymous volume, and so stops first. */
   readonly keepsVolume?: boolean;
-  /** What the service's new tasks wait for, such as a migration that has failed. */
+  /** What the service's tasks wait for, such as the migration before its first start. */
   readonly wait?: string | undefined;
 }
 

@@ -41,8 +41,10 @@ export function serviceStatus(service: ServiceRow): Status {
   const { mode, running, desired, done, update, updated, stopped, schedule, problems } = service;
   const worst = problems.find(isFault);
   if (stopped) return { level: 'idle', text: 'Stopped' };
-  if (worst?.level === 'critical') return { level: 'critical', text: mode === 'job' ? 'Failed' : 'Down' };
+  if (worst?.level === 'critical')
+    return { level: 'critical', text: mode === 'job' || service.isMigration ? 'Failed' : 'Down' };
   if (worst !== undefined) return problemStatus(worst);
+  if (service.next?.hasFailed === false) return { level: 'busy', text: 'Waiting' };
   if (service.isCancelled) return { level: 'idle', text: 'Cancelled' };
   if (schedule !== undefined && schedule.Runs[0]?.Outcome !== 'running') return { level: 'idle', text: 'Scheduled' };
   if (schedule === undefined && running === 0 && done > 0 && done >= desired)
@@ -56,6 +58,24 @@ export function serviceStatus(service: ServiceRow): Status {
     return { level: 'idle', text: 'Keeps ending' };
   if (done < desired) return { level: 'busy', text: 'Starting' };
   return { level: 'ok', text: update?.state === 'rollback_completed' ? 'Rolled back' : 'Running' };
+}
+
+/**
+ * Returns the status of a stack. A job or migration that has failed serves nobody, so its stack is
+ * not down.
+ */
+export function stackStatus(services: readonly ServiceRow[]): Status {
+  const [worst] = services.map(serviceStatus).sort((a, b) => severity[b.level] - severity[a.level]);
+  if (worst?.level === 'critical') {
+    const failed = services.filter((one) => serviceStatus(one).level === 'critical');
+    if (failed.every(({ mode, isMigration }) => isMigration || mode === 'job'))
+      return { level: 'critical', text: failed.some((one) => one.isMigration) ? 'Migration failed' : 'Job failed' };
+    return { level: 'critical', text: countStackTasks(services).running > 0 ? 'Partly down' : 'Down' };
+  }
+  if (worst?.level === 'ok' && services.some(({ stopped }) => stopped))
+    return { level: 'idle', text: 'Partly stopped' };
+  if (worst?.level === 'ok') return { level: 'ok', text: 'Running' };
+  return worst ?? { level: 'idle', text: 'Not deployed' };
 }
 
 /**
@@ -136,6 +156,7 @@ export function health(state: ClusterState, { withAdvice = true } = {}): Status 
     (one) => one.mode !== 'job' && serviceStatus(one).level === 'busy',
   );
   if (more.length > 0) return { level: 'busy', text: `${more.length + 1} services are starting or updating.` };
+  if (busy?.next !== undefined) return { level: 'busy', text: `Service ${busy.name} waits: ${busy.next.message}.` };
   if (busy !== undefined)
     return { level: 'busy', text: `Service ${busy.name} is ${serviceStatus(busy).text.toLowerCase()}.` };
   if (services.size === 0) return { level: 'ok', text: 'The cluster is ready for its first service.' };

@@ -51,6 +51,10 @@ export interface ServiceRow {
   readonly stopped?: true;
   /** The service is a migration whose release was rolled back. */
   readonly isCancelled?: true;
+  /** Another service waits for this one to complete. */
+  readonly isMigration?: true;
+  /** The update or first start that waits, or was dropped. `image`: the one that it brings. */
+  readonly next?: { readonly message: string; readonly hasFailed: boolean; readonly image: string };
   readonly schedule?: ApiSchedule;
   /** The CPU limit of each task, in cores. */
   readonly cpuLimit?: number;

@@ -1,3 +1,4 @@
+import { listed } from '../lib/listed.ts';
 import type { ApiRevision, ApiService } from '../model/messages/api-types.ts';
 import { showChange } from '../model/services/change-text.ts';
 import { diffSpecs } from '../model/services/spec-diff.ts';
@@ -18,14 +19,34 @@ export function rewordState(text: string): string {
   return text.replace('taken back', 'cancelled').replace('overtaken', 'superseded');
 }
 
+/** Returns what the service's next update waits for, or else its tasks. */
+export function getWait({ ServiceStatus }: ApiService): NonNullable<ApiService['ServiceStatus']>['Queued'] {
+  return ServiceStatus?.Queued ?? ServiceStatus?.Held;
+}
+
 /** Names the state of the service's last update. Returns an empty string if that has completed. */
-function nameUpdateState({ UpdateStatus, ServiceStatus, Stopped }: ApiService): string {
-  const { Held, IsSetAside } = ServiceStatus ?? {};
-  if (IsSetAside) return 'taken back';
-  if (Held?.HasFailed) return `held by a ${Held.Dependency === undefined ? 'migration' : 'dependency'}`;
-  // Held code is in the spec before its update has a status.
-  if (!Stopped && (UpdateStatus?.State === 'updating' || Held !== undefined)) return 'updating';
-  return words[UpdateStatus?.State ?? ''] ?? '';
+function nameUpdateState(service: ApiService): string {
+  const { UpdateStatus, ServiceStatus, Stopped } = service;
+  const wait = getWait(service);
+  if (wait?.HasFailed === false) return 'waiting';
+  if (ServiceStatus?.IsSetAside) return 'taken back';
+  if (!Stopped && UpdateStatus?.State === 'updating') return 'updating';
+  const state = UpdateStatus?.State ?? '';
+  return wait === undefined || state.endsWith('paused') ? (words[state] ?? '') : 'dropped';
+}
+
+/**
+ * Says what the services wait for, in one sentence for each reason. A wait that has failed is left
+ * out, because it is a problem. The services must have their status.
+ */
+export function describeWaits(services: readonly ApiService[]): readonly string[] {
+  const waits = services.flatMap((service) => {
+    const wait = getWait(service);
+    return wait?.HasFailed === false ? { name: service.Spec.Name, reason: wait.Message } : [];
+  });
+  return [...Map.groupBy(waits, ({ reason }) => reason)].map(
+    ([reason, same]) => `${listed(same.map(({ name }) => name))} ${same.length > 1 ? 'wait' : 'waits'}: ${reason}`,
+  );
 }
 
 /** Describes the service's last update, unless that has completed: `paused`, `updating 1/4`. */
@@ -57,8 +78,8 @@ export function describeScaling(revision: ApiRevision, formatTime: (time: string
   return diffSpecs(getOriginalSpec(revision), Spec).map((change) => `later ${showChange(change, {}).Text} (${last})`);
 }
 
-export function outcomeText({ IsRollback, StillRuns, Outcome = '' }: ApiRevision): string {
-  return `${IsRollback ? 'rollback, ' : ''}${Outcome}${StillRuns ? ', still runs' : ''}`;
+export function outcomeText({ IsRollback, Outcome = '' }: Pick<ApiRevision, 'IsRollback' | 'Outcome'>): string {
+  return `${IsRollback ? 'rollback, ' : ''}${Outcome}`;
 }
 
 /**

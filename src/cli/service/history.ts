@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
-import type { ApiRevision } from '../../client/index.ts';
+import type { ApiRevision, ApiService } from '../../client/index.ts';
+import { defined } from '../../lib/defined.ts';
 import { jobSizeOf, replicasOf } from '../../model/defaults.ts';
 import { type ShownChange, showChange, type ValueOptions } from '../../model/services/change-text.ts';
 import { diffSpecs } from '../../model/services/spec-diff.ts';
@@ -19,8 +20,13 @@ import { addShowValuesOption, formatHelp } from '../options.ts';
 import { getWidth } from '../output/screen.ts';
 import { type Column, printList } from '../output/table.ts';
 import { ago } from '../output/time.ts';
+import { printProblems } from '../output/warnings.ts';
 
-interface Row extends ApiRevision {
+type Describe = (from: ServiceSpec, to: ServiceSpec) => readonly string[];
+
+interface Row extends Omit<ApiRevision, 'Revision'> {
+  /** Absent: the spec waits, or was dropped. */
+  readonly Revision?: number;
   readonly isCurrent: boolean;
   /** What has changed since the revision before. */
   readonly changes: readonly string[];
@@ -50,22 +56,41 @@ async function list(ctx: Context, name: string, options: Options): Promise<void>
     return;
   }
   const networks = networkNames(await client.networks.list());
-  const current = revisions.find(({ StillRuns }) => StillRuns) ?? revisions[0];
   const isBrief = format === undefined && getWidth(ctx.stdout) !== undefined;
-  const rows = revisions.map((revision, at): Row => {
-    const original = getOriginalSpec(revision);
-    const changes = diffSpecs(revisions[at + 1]?.Spec ?? original, original, networks);
-    const texts = changes
+  const describeChanges: Describe = (from, to) =>
+    diffSpecs(from, to, networks)
       .map((change) => showChange(change, options))
       .map((one) => (isBrief ? describeBriefly(one) : one.Text));
+  const rows = revisions.map((revision, at): Row => {
+    const original = getOriginalSpec(revision);
+    const texts = describeChanges(revisions[at + 1]?.Spec ?? original, original);
     const scaling = describeScaling(revision, (time) => ago(time, ctx.clock.now()).toLowerCase());
-    return { ...revision, isCurrent: revision === current, changes: [...texts, ...scaling] };
+    return { ...revision, isCurrent: at === 0, changes: [...texts, ...scaling] };
   });
   // Programs read the output of `--format`, so a format that does not name the commit gives what it
   // always gave.
   const hasCommit = format === undefined ? rows.some(({ Commit }) => Commit !== undefined) : format.includes('Commit');
   const shown = columns(ctx.clock.now()).filter(({ field }) => hasCommit || field !== 'Commit');
-  printList(ctx, shown, rows, { format, spare: ['REPLICAS', 'IMAGE'] });
+  // A write that waits is no revision, so programs get no row for it.
+  const service = format === undefined ? await client.services.inspect(name, { status: true }) : undefined;
+  const queued = service === undefined ? [] : listQueuedRow(service, describeChanges);
+  printList(ctx, shown, [...queued, ...rows], { format, spare: ['REPLICAS', 'IMAGE'] });
+  if (service !== undefined && queued.length > 0) printProblems(ctx, [service]);
+}
+
+/** Returns a list with the row of the spec that waits or was dropped, if there is one. */
+function listQueuedRow({ Spec, TsCluster, ServiceStatus }: ApiService, describeChanges: Describe): readonly Row[] {
+  const { QueuedAt = 0, QueuedBy, QueuedSpec } = TsCluster ?? {};
+  if (QueuedSpec === undefined) return [];
+  const row: Row = {
+    Since: new Date(QueuedAt).toISOString(),
+    Spec: QueuedSpec,
+    ...defined({ By: QueuedBy }),
+    Outcome: ServiceStatus?.Queued?.HasFailed ? 'dropped' : 'waiting',
+    isCurrent: false,
+    changes: describeChanges(Spec, QueuedSpec),
+  };
+  return [row];
 }
 
 /**
@@ -81,7 +106,7 @@ function describeBriefly({ Field, Old = '', New = '', Text }: ShownChange): stri
 
 function columns(now: number): readonly Column<Row>[] {
   return [
-    column('Revision', 'REVISION', (row) => row.Revision),
+    column('Revision', 'REVISION', (row) => row.Revision ?? '-'),
     column('Since', 'SINCE', (row) => ago(row.Since, now)),
     column('Image', 'IMAGE', (row) => imageWithoutDigest(row.Spec.TaskTemplate.ContainerSpec.Image)),
     column('Replicas', 'REPLICAS', (row) => replicasText(row.Spec)),

@@ -5,6 +5,7 @@ import { listSecretVariables, variableOf } from '../../model/services/secret-var
 import type { ContainerSpec, PortConfig, TaskSpec, UpdateConfig } from '../../model/spec.ts';
 import { formatDuration } from '../../model/values/duration.ts';
 import { hostText } from '../../presentation/ports.ts';
+import { getWait } from '../../presentation/update-text.ts';
 import type { Context } from '../context.ts';
 import { defineInspect } from '../inspect.ts';
 import { heading, labelLines, line } from '../output/pretty.ts';
@@ -29,6 +30,7 @@ async function prettyService(service: ApiService, ctx: Context): Promise<string>
     line('Service Mode', capitalize(modeText(service))),
     line('Replicas', spec.Mode.Replicated?.Replicas, 1),
     updateStatus(service, ctx),
+    await describeQueued(service, ctx),
     placement(task),
     heading('UpdateConfig', updateLines(spec.UpdateConfig)),
     heading('RollbackConfig', updateLines(spec.RollbackConfig)),
@@ -54,6 +56,20 @@ function updateStatus(service: ApiService, ctx: Context): string {
       line('Completed', status.CompletedAt === undefined ? undefined : ago(status.CompletedAt, now), 1) +
       line('Message', status.Message, 1) +
       line('Rollback Cause', cause === status.Message ? undefined : cause, 1),
+  );
+}
+
+/** Describes the write that waits beside the service, or was dropped. */
+async function describeQueued({ ID, TsCluster }: ApiService, ctx: Context): Promise<string> {
+  if (TsCluster?.QueuedAt === undefined) return '';
+  const wait = getWait(await (await ctx.client()).services.inspect(ID, { status: true }));
+  if (wait === undefined) return '';
+  return heading(
+    'Next Update',
+    line('State', wait.HasFailed ? 'dropped' : 'waiting', 1) +
+      line('Requested', ago(new Date(TsCluster.QueuedAt).toISOString(), ctx.clock.now()), 1) +
+      line('Image', TsCluster.QueuedSpec?.TaskTemplate.ContainerSpec.Image, 1) +
+      line('Message', wait.Message, 1),
   );
 }
 

@@ -54,8 +54,6 @@ async function scale(ctx: Context, targets: readonly Target[], options: Options)
       ctx.stdout.write(`${target.name} scaled to ${target.count}\n`);
       const paused = status?.State === 'paused' || status?.State === 'rollback_paused';
       if (paused) ctx.stderr.write(`${target.name}: its update stays paused: ${status.Message ?? ''}\n`);
-      const held = before.ServiceStatus?.Held;
-      if (held?.HasFailed) ctx.stderr.write(`${target.name}: its update stays held: ${held.Message}\n`);
       scaled.push({ ref: target.name, before, staysPaused: isStalled(before) });
     } catch (error) {
       ctx.stderr.write(`${target.name}: ${describeError(error)}\n`);

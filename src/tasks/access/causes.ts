@@ -19,6 +19,7 @@ import { revisionsOf, withPresentNetworks } from '../../model/releases/revisions
 import { findSourceRevision } from '../../model/releases/rollback.ts';
 import { isUpdating } from '../../model/releases/update.ts';
 import { ownLabels } from '../../model/services/labels.ts';
+import { getWaitingSpec, listUsedSpecs } from '../../model/services/next-spec.ts';
 import type { Labels, ServiceSpec } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
@@ -46,7 +47,7 @@ export function listLastingCauses(
   services: Iterable<Service> = view.list('service'),
 ): readonly Cause[] {
   return [
-    ...[...services].flatMap(({ spec }) => judgeSpec(view, limit, spec)),
+    ...[...services].flatMap((service) => judgeService(view, limit, service)),
     ...judgeSettings(view, limit, view.cluster()?.spec.Labels),
   ];
 }
@@ -150,13 +151,21 @@ export function listSuspendingNeeds(view: ClusterView, spec: ServiceSpec, now: n
   return listLimited(view, now).flatMap(({ name, limit }) => {
     const borrowed = listBorrowed(view, limit, spec);
     if (borrowed.length === 0) return [];
-    if ([...view.list('service')].some((other) => listBorrowed(view, limit, other.spec).length > 0)) return [];
+    const others = [...view.list('service')].flatMap(listUsedSpecs);
+    if (others.some((other) => listBorrowed(view, limit, other).length > 0)) return [];
     return borrowed.map(({ what, key }) => ({
       what: `${what}, because that would suspend access "${name}"`,
       key,
       instead: key === 'image' ? ownImageAdvice : 'Give the stack one of its own',
     }));
   });
+}
+
+/** Judges a service's spec, or else the one that waits, which would run what the access writes now. */
+function judgeService(view: ClusterView, limit: Limit, service: Service): readonly Cause[] {
+  const causes = judgeSpec(view, limit, service.spec);
+  const waiting = getWaitingSpec(service);
+  return causes.length > 0 || waiting === undefined ? causes : judgeSpec(view, limit, waiting, 'the waiting update of');
 }
 
 export function judgeSpec(view: ClusterView, limit: Limit, spec: ServiceSpec, subject = 'service'): readonly Cause[] {

@@ -28,9 +28,7 @@ export async function markStaleBuilds(
   entries: readonly Entry[],
 ): Promise<readonly Entry[]> {
   if (!Object.values(source.loaded.file.services).some((service) => service['build'] !== undefined)) return entries;
-  const running = [...(await readHistories(ctx, source.stack)).values()].flatMap(
-    (history) => history.find(({ StillRuns }) => StillRuns) ?? history[0] ?? [],
-  );
+  const running = [...(await readHistories(ctx, source.stack)).values()].flatMap((history) => history[0] ?? []);
   return inBatches(entries, async (entry): Promise<Entry> => {
     const own = running.find(({ Spec }) => entry.Kind === 'service' && Spec.Name === entry.Name);
     const sources = own && findSources(source, entry.Name);

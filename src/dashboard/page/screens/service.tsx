@@ -34,7 +34,7 @@ const recentMs = 10 * 60_000;
 
 export function ServiceScreen({ state, service, tab: asked }: Props & { tab: string }) {
   const tab = pickTab(tabs, asked);
-  const { id, name, mode, stack, image, schedule, stopped } = service;
+  const { id, name, mode, stack, image, schedule, stopped, next } = service;
   const tasks = [...state.tasks.values()].filter(({ serviceId }) => serviceId === id);
   const images = describeImages(service, tasks);
   const [values, setValues] = useState<Values>('hidden');
@@ -57,6 +57,7 @@ export function ServiceScreen({ state, service, tab: asked }: Props & { tab: str
           Schedule: schedule && scheduleText(schedule, clock.now()),
           Image: images,
           'New image': !images.split(', ').includes(image) && image,
+          [next?.hasFailed ? 'Dropped image' : 'Next image']: next !== undefined && next.image !== image && next.image,
           Mode: capitalize(mode),
           Routes: routes.length > 0 && routes.map(({ URL }) => <Site key={URL} url={URL} />),
           Ports: service.ports.join(', '),
@@ -91,6 +92,11 @@ function Summary({ state, service, tasks, data }: Props & { tasks: TaskRow[]; da
     <>
       <ProblemList problems={omitStops(service.problems)} />
       <Failures title="Failures" state={state} failures={failures.filter(matters)} />
+      {service.next?.hasFailed === false && (
+        <Section title="Next update">
+          <p class="card prose">It waits: {service.next.message}.</p>
+        </Section>
+      )}
       {data && <Rollout service={service} upToDate={data.upToDate} />}
       {data && <Pending state={state} explanation={data.explanation} />}
       {service.schedule && <Runs schedule={service.schedule} />}

@@ -1,0 +1,124 @@
+/**
+ * A client of Docker's API reads back what it has posted, and waits until tasks run that. It would
+ * take a service whose write waits for one that has converged. So such a client is shown the write
+ * as an update that has replaced no task yet, and a dropped write as a paused update.
+ */
+
+import type { FastifyRequest } from 'fastify';
+import { sameMode, sameService } from '../../model/equal.ts';
+import { type ApiService, readsQueueHeader } from '../../model/messages/api-types.ts';
+import type { Service } from '../../model/objects.ts';
+import { isSameRelease, withRestart } from '../../model/releases/update.ts';
+import { withVersions } from '../../model/services/file-versions.ts';
+import { isJobSpec, jobStatusAfter } from '../../model/services/job.ts';
+import { getWaitingSpec, isUnreleased, isWaiting } from '../../model/services/next-spec.ts';
+import type { NextFailure } from '../../model/services/service.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { completionOf } from '../../tasks/outcome.ts';
+import { hasWorked, runsOnce } from '../../tasks/releases/change.ts';
+import { revisedAt } from '../../tasks/releases/migration.ts';
+import { findTurn } from '../../tasks/releases/turn.ts';
+
+/** `current`: our own client, which is shown the service as it is stored. */
+export type Reader = 'current' | 'docker' | 'other';
+
+export function identifyReader(request: FastifyRequest): Reader {
+  if (request.headers[readsQueueHeader] !== undefined) return 'current';
+  return isFromDockersClient(request) ? 'docker' : 'other';
+}
+
+export function isFromDockersClient({ headers }: FastifyRequest): boolean {
+  return headers['user-agent']?.startsWith('Docker-Client/') === true;
+}
+
+/** Returns the spec that the waiting write would give the service. */
+export function findAskedSpec(service: Service): ServiceSpec | undefined {
+  const rotation = isWaiting(service) ? service.next?.rotation : undefined;
+  return rotation === undefined ? getWaitingSpec(service) : withVersions(service.spec, [rotation]);
+}
+
+/** Returns the service as the reader is shown it. */
+export function presentService(view: ClusterView, service: Service, reader: Reader, now: number): Service {
+  if (reader === 'current') return service;
+  const { next } = service;
+  const spec = findAskedSpec(service);
+  if (next !== undefined && spec !== undefined) {
+    const message = `update waits: ${findTurn(view, service, now)?.text}`;
+    return {
+      ...service,
+      spec,
+      previousSpec: service.spec,
+      updateStatus: { state: 'updating', startedAt: next.at, message },
+      // Docker's client waits for the run whose number it has read first.
+      ...(next.spec && jobStatusAfter(service, spec, next.at)),
+    };
+  }
+  const failure = findLatestFailure(service) ?? (reader === 'docker' ? findCausedFailure(view, service) : undefined);
+  if (failure === undefined) return service;
+  const message = `the update was dropped: ${failure.text}`;
+  return { ...service, updateStatus: { state: 'paused', startedAt: next?.at ?? failure.at, message } };
+}
+
+/** Leaves out what would end the reader's wait, but concerns the spec that it is not shown. */
+export function presentStatus(
+  status: ApiService['ServiceStatus'],
+  service: Service,
+  reader: Reader,
+): ApiService['ServiceStatus'] {
+  if (status === undefined || !outdatesTasks(service, reader)) return status;
+  const { Verdict: _, IsSetAside: __, ...rest } = status;
+  return rest;
+}
+
+/** Whether the reader must take none of the service's tasks for one of the spec that it has posted. */
+export function outdatesTasks(service: Service, reader: Reader): boolean {
+  if (reader === 'current' || service.next === undefined || isUnreleased(service)) return false;
+  return isWaiting(service) || findLatestFailure(service) !== undefined;
+}
+
+/**
+ * Says what a client means that has read the waiting spec, and posts it back with a change. A
+ * scaling or a restart is meant for the tasks that run, as with our client. Any other change joins
+ * the waiting spec.
+ */
+export function interpretChange(service: Service, given: ServiceSpec): { spec: ServiceSpec; intent?: 'amend' } {
+  const read = findAskedSpec(service);
+  if (read === undefined) return { spec: given };
+  // Each write of a job runs it, and its old code must not run again.
+  if (isJobSpec(read) || !isSameRelease(read, given) || sameService(read, given))
+    return { spec: given, intent: 'amend' };
+  const scaled = sameMode(read.Mode, given.Mode) ? service.spec : { ...service.spec, Mode: given.Mode };
+  return { spec: sameService({ ...read, Mode: given.Mode }, given) ? scaled : withRestart(scaled) };
+}
+
+/**
+ * Returns why the service's write was dropped, unless a user has changed the service since. The
+ * wait for that later change must not fail.
+ */
+function findLatestFailure(service: Service): NextFailure | undefined {
+  const failure = service.next?.failure;
+  return failure !== undefined && (isUnreleased(service) || !isChangedSince(service, failure.at)) ? failure : undefined;
+}
+
+/**
+ * Returns why the write of a dependant was dropped, if this service is the cause and still has not
+ * worked. Docker's `stack deploy` waits for one service after another, each without a limit, so it
+ * would never get past a failed migration.
+ */
+function findCausedFailure(view: ClusterView, service: Service): NextFailure | undefined {
+  const { Name } = service.spec;
+  const failure = [...view.servicesBy('dependency', Name.toLowerCase())]
+    .map(({ next }) => next?.failure)
+    .find((one) => one?.dependency === Name && !isChangedSince(service, one.at));
+  if (failure === undefined) return undefined;
+  const isDone = runsOnce(view, service) ? completionOf(view, service) === 'succeeded' : hasWorked(view, service);
+  return isDone ? undefined : failure;
+}
+
+function isChangedSince(service: Service, at: number): boolean {
+  const { scaling, lastStep, startedAt = 0, jobStatus } = service;
+  const scaledAt = scaling === undefined || scaling.at === lastStep?.at ? 0 : scaling.at;
+  const sentAt = jobStatus?.schedule === undefined ? (jobStatus?.lastExecution ?? 0) : 0;
+  return Math.max(revisedAt(service), scaledAt, startedAt, sentAt) > at;
+}
