@@ -66,6 +66,8 @@ export interface ApiServiceReturn {
   readonly IsOffDeploy?: true;
   /** The present versions of secrets and configs that stay. */
   readonly Keeps?: readonly FileVersion[];
+  /** Its present routes and ports that stay, because a removed service had them in the deploy. */
+  readonly KeepsAddresses?: readonly string[];
   /** The other images that may have run on its volumes since. */
   readonly LaterWriters?: readonly string[];
   /** With `LaterWriters`: the return undoes more than the last deploy. */

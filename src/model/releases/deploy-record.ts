@@ -36,6 +36,8 @@ interface RemovedService {
   readonly name: string;
   readonly first: number;
   readonly last: number;
+  /** The deploys in which it had each of its routes and ports (`addresses.ts`). Absent: unknown. */
+  readonly served?: Readonly<Record<string, readonly number[]>>;
 }
 
 export interface DeployRecord {

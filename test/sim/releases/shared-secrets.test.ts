@@ -42,6 +42,51 @@ describe('a rollback of code keeps the password with which the service has serve
   });
 });
 
+describe('a rotation that has crashed only the worker', () => {
+  const tool = () => describeServer('tool:1', { ...usesPassword, deploy: { replicas: 0 } });
+  const listPasswords = (rig: Rig) =>
+    ['worker', 'tool'].map((key) => rig.readParts(rig.getService(key).spec.TaskTemplate).join(' '));
+
+  /** `witness` serves with the new password. */
+  async function open(witness: string): Promise<Rig> {
+    const [other, worker] = [witness, 'worker:1'].map((image) => describeServer(image, usesPassword));
+    const rig = await Rig.open({ other, worker, tool: tool() });
+    rig.refuse('second', 'worker');
+    return rig;
+  }
+
+  test.each([
+    ['web:1', '--rollback-on-failure', 'second'],
+    ['web:1', 'stack rollback shop', 'second'],
+    ['postgres:17', 'stack rollback shop', 'first'],
+  ])('before the deploy, beside %s: "%s" leaves the password %s', async (witness, how, password) => {
+    const rig = await open(witness);
+    await rig.run(updatePassword, 'second');
+    rig.writeFile('pw', 'second');
+    await rig.deploy({ worker: 'bad:2', tool: 'tool:2' }, how.startsWith('--') ? how : '--wait');
+    if (!how.startsWith('--')) await rig.run(how);
+    expect(listPasswords(rig)).toEqual([`worker:1 ${password}`, `tool:1 ${password}`]);
+  });
+
+  test('before the update stays in the rollback of that service', async () => {
+    const rig = await open('web:1');
+    await rig.run(updatePassword, 'second');
+    await rig.update('worker', '--image bad:2');
+    await rig.run('service rollback shop_worker');
+    expect(listPasswords(rig)[0]).toBe('worker:1 second');
+  });
+
+  test.each(['after', 'with'])('goes from the worker if it came %s the deploy', async (when) => {
+    const rig = await open('web:1');
+    if (when === 'with') rig.writeFile('pw', 'second');
+    await rig.deploy({ other: 'web:2', worker: 'worker:2', tool: 'tool:2' });
+    if (when === 'after') await rig.run(updatePassword, 'second');
+    expect((await rig.run('stack rollback shop')).code).toBe(0);
+    expect(listPasswords(rig)).toEqual(['worker:1 first', `tool:1 ${when === 'after' ? 'second' : 'first'}`]);
+    expect(rig.listServing('other')).toEqual(['web:1 second']);
+  });
+});
+
 describe('a rollback of code takes a mistyped password', () => {
   test('from a worker that got it while it was scaled to 0', async () => {
     const rig = await openWebAndWorker();
@@ -84,7 +129,7 @@ describe('writing the present content of a secret', () => {
     expect(rig.listRunning('web')).toEqual(['web:2', 'web:2', 'web:2']);
   });
 
-  test('does not release the held code of a dependant', async () => {
+  test('does not release the code that a dependant has waited with', async () => {
     const rig = await Rig.open({
       api: describeServer('api:1', usesPassword, { order: 'start-first' }),
       web: describeServer('web:1', { depends_on: { api: healthy } }, { order: 'start-first' }),
@@ -98,14 +143,18 @@ describe('writing the present content of a secret', () => {
     expect(rig.listRunning(), text).toEqual(['api:1', 'web:1']);
   });
 
-  test.each([
-    ['api', 'shop_api has this content already, and its update stays paused'],
-    ['migrate', 'shop_api has this content already, and its update stays held'],
-  ])('warns and exits with 0 while a release of %s still fails', async (key, warning) => {
+  test('warns and exits with 0 while a release still fails', async () => {
     const rig = await Rig.open(describeShop({ failure_action: 'pause' }));
-    expect((await rig.deploy({ migrate: 'once:2', api: 'api:2', [key]: 'bad:2' })).code).toBe(1);
+    expect((await rig.deploy({ migrate: 'once:2', api: 'bad:2' })).code).toBe(1);
     const { code, text } = await rig.run(updatePassword, 'first');
-    expect([code, text]).toEqual([0, expect.stringContaining(`WARNING: ${warning}`)]);
+    expect(text).toContain('WARNING: shop_api has this content already, and its update stays paused');
+    expect(code).toBe(0);
+  });
+
+  test('starts nothing after a failed migration', async () => {
+    const rig = await Rig.open(describeShop({ failure_action: 'pause' }));
+    expect((await rig.deploy({ migrate: 'bad:2', api: 'api:2' })).code).toBe(1);
+    expect(await rig.run(updatePassword, 'first')).toMatchObject({ code: 0, started: [] });
   });
 
   test('exits with 1 if the paused release has brought that content, which the old tasks lack', async () => {
