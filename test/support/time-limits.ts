@@ -46,7 +46,7 @@ export const slowFiles: readonly SlowFiles[] = [
   // One test plays many seeds.
   { names: ['packages/raft-ts/test/sim/seeds'], minutes: 15, minutesInAll: 60 },
   {
-    names: ['packages/raft-ts/test/fuzz/hostile', 'test/sim/{releases/walk,seeds-operator,silence,sim,slot-walk}'],
+    names: ['packages/raft-ts/test/fuzz/hostile', 'test/sim/{seeds-operator,silence,sim,slot-walk}'],
     minutes: 10,
   },
   {

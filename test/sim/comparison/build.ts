@@ -26,7 +26,9 @@ const projectDir = installedPath('');
 const cacheFolder = '.cache/comparison';
 /** Both builds have the same user and the same surroundings. */
 const playerFiles = [
+  'comparison/process.ts',
   'comparison/player.ts',
+  'comparison/visitor.ts',
   'comparison/list.ts',
   'releases/rig.ts',
   'releases/patient-shell.ts',
@@ -73,7 +75,7 @@ async function bundlePlayer(root: string): Promise<string> {
     },
   };
   const { outputFiles } = await build({
-    entryPoints: ['./test/sim/comparison/player.ts'],
+    entryPoints: ['./test/sim/comparison/process.ts'],
     absWorkingDir: root,
     platform: 'node',
     format: 'esm',

@@ -3,9 +3,10 @@
  * release gets the same list. An image's tag is its release, and `web:3` needs the schema of `once:3`.
  */
 import { between, type Random, seededRandom } from '../../../src/lib/random.ts';
-import type { Action, List, Step } from './list.ts';
+import { type Action, domain, type List, publishedPort, type Step } from './list.ts';
 
 const stepsMin = 8;
+const tenMinutes = 600;
 const healthy = { condition: 'service_healthy' };
 const completed = { condition: 'service_completed_successfully' };
 /** The services whose programs end by themselves, with the names of their images. */
@@ -34,6 +35,14 @@ function wait(seconds: number): Action {
 /** By its name, how a kind of step is drawn. Most give the actions of one step, and some those of several. */
 type Kinds = Record<string, () => Action[][]>;
 
+/** Which service has the stack's route and published port, and where they lead. */
+interface Entrance {
+  readonly key: string;
+  readonly hasPassword: boolean;
+  /** The port of the containers. */
+  readonly port: number;
+}
+
 class Drawing {
   readonly services: Record<string, object>;
   readonly looksUp: boolean;
@@ -46,6 +55,9 @@ class Drawing {
   readonly #mendSeconds: number;
   /** The services that a release changes. */
   readonly #keys: string[];
+  /** Whether the stack has a route, and a published port. */
+  readonly #has: { readonly route: boolean; readonly port: boolean };
+  #entrance: Entrance = { key: 'web', hasPassword: false, port: 80 };
   #tag = 1;
   #password = 'first';
   #awaitsMend = false;
@@ -69,13 +81,21 @@ class Drawing {
       stop_grace_period: '1s',
       deploy: { update_config, rollback_config: { monitor: '1s' } },
     };
+    this.#has = { route: this.#pick(true, true, true, false), port: this.#pick(true, false) };
+    this.#entrance = { ...this.#entrance, hasPassword: this.#pick(true, false, false) };
     this.services = this.#drawServices();
     this.#keys = Object.keys(this.services).filter((key) => key !== 'db');
   }
 
   /** Each list has the kinds of two subjects only, so that it repeats and combines them. */
   drawSteps(): Step[] {
-    const subjects = [this.#listPasswordKinds, this.#listPauseKinds, this.#listHandKinds, this.#listMishapKinds];
+    const subjects = [
+      this.#listPasswordKinds,
+      this.#listPauseKinds,
+      this.#listHandKinds,
+      this.#listMishapKinds,
+      this.#listAddressKinds,
+    ];
     const chosen = [this.#pick(...subjects), this.#pick(...subjects)].map((list) => Object.keys(list.call(this)));
     const kinds = Object.assign(this.#listReleaseKinds(), ...subjects.map((list) => list.call(this)));
     const steps: Step[] = [];
@@ -84,15 +104,21 @@ class Drawing {
     for (const kind of this.#pick([], ['good deploy'], ['good deploy'], ['stop', 'good deploy'])) add(kind);
     while (steps.length < stepsMin) {
       add(this.#pick(...this.#pick(['good deploy', 'failing deploy', 'failing deploy'], ...chosen)));
-      if (this.#pick(true, false, false)) add('rollback');
+      const mayHaveFailed = /failing|mistyped|crashes|any order|exits|pulled|another port/.test(steps.at(-1).kind);
+      const sequel = this.#pick(
+        'rollback',
+        undefined,
+        mayHaveFailed ? this.#pick('advice', 'ten minutes', 'restart') : undefined,
+      );
+      if (sequel !== undefined) add(sequel);
       // The next deploy would hide what the last failure has left behind.
       if (this.#awaitsMend && this.#pick(true, false)) add('mend');
     }
-    // The end brings out what has been waiting: for a mend, a start, a replica, or two minutes.
+    // The end brings out what has been waiting: for a mend, a start, a replica, or ten minutes.
     if (this.#awaitsMend) add('mend');
     steps.push({ kind: 'start', actions: [run('stack start shop')] });
     if (this.services.tool) steps.push({ kind: 'scale', actions: [run('service scale shop_tool=1')] });
-    return [...steps, { kind: 'night', actions: [wait(85), { does: 'pass the night' }] }];
+    return [...steps, { kind: 'night', actions: [wait(tenMinutes), { does: 'pass the night' }] }];
   }
 
   #drawServices(): Record<string, object> {
@@ -113,7 +139,11 @@ class Drawing {
     return {
       db: this.#drawDatabase(),
       migrate: { ...short, ...migration, ...this.#pick({}, { secrets: ['pw'] }) },
-      web: { ...this.#describeServer('web:1', needs, { replicas: this.#pick(1, 2, 3) }), ...files.web },
+      web: {
+        ...this.#describeServer('web:1', needs, { replicas: this.#pick(1, 2, 3) }),
+        ...files.web,
+        ...this.#describeAddresses('web'),
+      },
       worker: {
         ...this.#describeServer('worker:1', this.#pick(needs, needs, needs, mayNeed)),
         ...restart,
@@ -141,8 +171,19 @@ class Drawing {
     return { ...this.#server, image, depends_on, secrets: ['pw'], deploy: { ...this.#server.deploy, ...deploy } };
   }
 
+  #describeAddresses(key: string, { key: owner, hasPassword, port }: Entrance = this.#entrance): object {
+    const route = { host: domain, port, tls: 'off', ...(hasPassword && { auth: 'staff' }) };
+    return {
+      ...(this.#has.route && { 'x-routes': key === owner ? [route] : [] }),
+      ...(this.#has.port && { ports: key === owner ? [`${publishedPort}:${port}`] : [] }),
+    };
+  }
+
   #listReleaseKinds(): Kinds {
     return {
+      advice: () => [[{ does: 'follow the advice' }]],
+      'ten minutes': () => [[wait(tenMinutes)]],
+      restart: () => [[run(`service restart shop_${this.#pickServer()}`)]],
       rollback: () => [[run('stack rollback shop')]],
       mend: () => [[this.#mend(), wait(this.#mendSeconds)]],
       'good deploy': () => [this.#deploy('--wait')],
@@ -179,6 +220,7 @@ class Drawing {
   #listHandKinds(): Kinds {
     return {
       'rollback of a service': () => [[run(`service rollback shop_${this.#pickServer()}`)]],
+      'return to the first deploy': () => [[run('stack rollback --to 1 shop')]],
       variable: () => [[update(this.#pick('db', 'web', 'worker'), `--env-add N=${++this.#tag}`)]],
       limit: () => [[update(this.#pick('migrate', 'web', 'worker'), `--limit-memory ${++this.#tag}G`)]],
       'updates in any order': () => this.#updateInAnyOrder(),
@@ -200,7 +242,32 @@ class Drawing {
       ],
       'image that cannot be pulled': () => [this.#deployUnpulled()],
       election: () => [[{ does: 'change the leader' }]],
+      'restart of a host': () => [[{ does: 'restart a host' }, wait(30)]],
     };
+  }
+
+  #listAddressKinds(): Kinds {
+    const change = (entrance: Partial<Entrance>, fails: boolean) => {
+      this.#entrance = { ...this.#entrance, ...entrance };
+      return [fails ? this.#deployFailing(this.#pickFlags()) : this.#deploy('--wait')];
+    };
+    const move = (fails: boolean) => change({ key: this.#entrance.key === 'web' ? 'worker' : 'web' }, fails);
+    const toggle = (fails: boolean) => change({ hasPassword: !this.#entrance.hasPassword }, fails);
+    return {
+      'addresses move': () => move(false),
+      'addresses move in a failing deploy': () => move(true),
+      'auth comes or goes': () => toggle(false),
+      'auth comes or goes in a failing deploy': () => toggle(true),
+      'release on another port': () => [this.#deployOnOtherPort()],
+    };
+  }
+
+  /** The program listens on 3000. The file has forgotten that, or says so and may have a migration that fails. */
+  #deployOnOtherPort(): Action[] {
+    const { key } = this.#entrance;
+    const [port, fails] = this.#pick([80, false], [3000, false], [3000, true]);
+    const nameOthers = (tag: number) => ({ [key]: `on-3000:${tag}`, ...(fails && { migrate: `bad:${tag}` }) });
+    return this.#deploy(this.#pickFlags(), nameOthers, { ...this.#entrance, port });
   }
 
   #nameImage(key: string): string {
@@ -208,9 +275,14 @@ class Drawing {
   }
 
   /** Deploys the next release. `nameOthers` gives some of its services other images. */
-  #deploy(flags: string, nameOthers = (_tag: number): Record<string, string> => ({})): Action[] {
+  #deploy(
+    flags: string,
+    nameOthers = (_tag: number): Record<string, string> => ({}),
+    entrance = this.#entrance,
+  ): Action[] {
     const others = nameOthers(++this.#tag);
     const changes = Object.fromEntries(this.#keys.map((key) => [key, { image: others[key] ?? this.#nameImage(key) }]));
+    for (const key of ['web', 'worker']) Object.assign(changes[key], this.#describeAddresses(key, entrance));
     return [{ does: 'deploy', flags, changes }];
   }
 

@@ -54,7 +54,7 @@ function listReleases(list: List, { outcomes }: Ending, at: number): Release[] {
 
 /** Lists the images that serve in a service. None: it is down, stopped or at 0 replicas. */
 export function listServing({ serving }: Outcome, key: string): string[] {
-  return serving[key]?.match(/\w+:\d+/g) ?? [];
+  return serving[key]?.match(/[\w-]+:\d+/g) ?? [];
 }
 
 /** Whether the command has said that the service keeps its code. */

@@ -19,6 +19,8 @@ import { silentLog } from '../../../src/lib/log.ts';
 import type { World } from '../world.ts';
 
 const pauseMinMs = 1_000;
+/** A command of a shell that saves time looks less often once it has waited for `afterMs`. */
+const longWait = { afterMs: 20_000, pauseMinMs: 5_000 };
 /** Longer timers are the limits of answers, and no wait of the command. */
 const pauseMaxMs = 10_000;
 
@@ -37,12 +39,14 @@ async function resolveImage(reference: string) {
 export class PatientShell {
   /** After how long a command hangs. This is beyond the two minutes for which old code waits. */
   commandMaxMs = 200_000;
+  /** Long waits cost less: the command looks less often, and the invariants are checked once a second. */
+  savesTime = false;
   /** The working directory, for stack files. */
   readonly dir = mkdtempSync(join(tmpdir(), 'tsc-sim-'));
   readonly #path = join(this.dir, 'api.sock');
   readonly #world: World;
   readonly #responses = new Set<ServerResponse>();
-  readonly #pauses = new Set<object>();
+  readonly #pauses = new Set<{ readonly endsAt: number }>();
   #api: { readonly app: ReturnType<typeof createApi>; readonly process: unknown } | undefined;
 
   constructor(world: World) {
@@ -77,10 +81,17 @@ export class PatientShell {
 
   /** The cluster's time passes only while the command waits for it, so a run repeats. */
   async #step(): Promise<void> {
-    if (this.#pauses.size > 0) return this.#world.pass(20);
+    if (this.#pauses.size > 0) return this.#pause();
     const asked = [...this.#responses].filter(({ req }) => req.complete);
     await this.#world.clock.runUntilIdle();
     if (asked.some(({ writableEnded }) => !writableEnded)) await this.#world.pass(20);
+  }
+
+  async #pause(): Promise<void> {
+    const { clock } = this.#world;
+    const leftMs = Math.min(...Array.from(this.#pauses, ({ endsAt }) => endsAt)) - clock.monotonic();
+    if (this.savesTime && leftMs > 20) await clock.advance(Math.min(leftMs, 1_000) - 20);
+    await this.#world.pass(20);
   }
 
   async #serveOnLeader(): Promise<void> {
@@ -101,14 +112,17 @@ export class PatientShell {
   #createClock(): Clock {
     const { clock } = this.#world;
     const skewMs = this.#world.skewOf(this.#world.leader().name);
+    const beganAt = clock.monotonic();
     return {
       now: () => clock.now() + skewMs,
       monotonic: () => clock.monotonic(),
       defer: (act) => void setImmediate().then(act),
       timer: (delayMs, act) => {
-        const pause = {};
+        const isLong = this.savesTime && clock.monotonic() - beganAt > longWait.afterMs;
+        const pauseMs = Math.max(delayMs, isLong ? longWait.pauseMinMs : pauseMinMs);
+        const pause = { endsAt: clock.monotonic() + pauseMs };
         if (delayMs < pauseMaxMs) this.#pauses.add(pause);
-        const cancel = clock.timer(Math.max(delayMs, pauseMinMs), () => (this.#pauses.delete(pause), act()));
+        const cancel = clock.timer(pauseMs, () => (this.#pauses.delete(pause), act()));
         return () => (this.#pauses.delete(pause), cancel());
       },
     };
