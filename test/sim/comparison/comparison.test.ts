@@ -18,9 +18,9 @@ describe.skipIf(!hasPreviousCommit(lastRelease))('against the last release', () 
   });
   afterAll(() => builds?.forEach((build) => build.close()));
 
-  test.each(seeds)('list %i ends no worse, and not otherwise', async (seed) => {
+  test.each(seeds)('list %i ends no worse and not otherwise, and passes the checks', async (seed) => {
     const comparison = await compareList(drawList(seed), builds, acceptedKinds);
-    expect([comparison.open, comparison.candidate.failure], describeComparison(comparison)).toEqual([[], undefined]);
+    expect([...comparison.open, ...comparison.findings], describeComparison(comparison)).toEqual([]);
   });
 
   test('a list ends as it did before, whatever its process has played since', async () => {

@@ -3,8 +3,10 @@ import { expect, test } from 'vitest';
 import { describeComparison, judgePair } from './compare.ts';
 import { drawList } from './draw.ts';
 
-const fine = { code: 0, seconds: 5, serving: { web: 'web:2 first' }, schema: 2, harms: [], images: {} };
-const outage = { serving: { web: 'down' } };
+const route = (answer: object) => ({ addresses: { route: { key: 'web', isServed: true, ...answer } } });
+const quiet = { harms: [], images: {}, commands: [], events: [], history: [] };
+const fine = { code: 0, seconds: 5, serving: { web: 'web:2 first' }, ...route({}), schema: 2, ...quiet };
+const outage = { serving: { web: 'down' }, ...route({ isServed: false }) };
 const stale = { serving: { web: 'web:1 first' } };
 const hang = 'the command hangs';
 
@@ -24,6 +26,11 @@ const losses = [
   ['a command that takes over a minute longer', [{}], [{ seconds: 66 }], ['slow']],
   ['a hang', [{}, {}], [{}, hang], ['failure']],
   ['code before its migration', [{}], [{ harms: ['web before its migration'] }], ['harm']],
+  ['a route that its running service does not answer', [{}], [route({ isServed: false })], ['down']],
+  ['a route that no service has', [{}], [route({ key: undefined, isServed: false })], ['down']],
+  ['a route without its password', [route({ needsPassword: true })], [{}], ['harm']],
+  ['a deploy that needs a flag', [{}], [{ commands: [{ repeatedWith: '--revert-secret pw' }] }], ['refusal']],
+  ['a rollback that needs --to', [{}], [{ rollback: { told: [], wasAdvised: true } }], ['refusal']],
 ] as const;
 
 test.each(losses)('%s is worse, and its end is better', (_, before, now, kinds) => {
@@ -38,6 +45,7 @@ test.each([
   ['exit 0 in a new outage', [{ code: 1 }], [outage], 'worse', ['down', 'exit 0']],
   ['a loss after a gain', [outage, {}], [{}, outage], 'worse', ['down']],
   ['other code', [{}], [stale], 'otherwise', ['otherwise']],
+  ['a route to another service', [{}], [route({ key: 'worker' })], 'otherwise', ['otherwise']],
   ['another schema', [{}], [{ schema: 1 }], 'otherwise', ['otherwise']],
   ['other code beside a better exit code', [{ code: 1 }], [stale], 'otherwise', ['otherwise']],
   ['other code before a gain', [{}, outage], [stale, {}], 'otherwise', ['otherwise']],
@@ -53,14 +61,29 @@ test('an accepted kind excuses only the differences that it covers', () => {
   expect(judge([{}, {}], [stale, outage], kinds)).toMatchObject({ verdict: 'worse', open: [{ at: 1, kind: 'down' }] });
 });
 
+test('a kind can accept an outage only if the base serves code whose migration has not run here', () => {
+  const kinds = [{ name: 'anything', covers: () => true }];
+  expect(judge([{}], [outage], kinds)).toMatchObject({ verdict: 'worse', hasAcceptedOutage: false });
+  expect(judge([{}], [{ ...outage, schema: 1 }], kinds)).toMatchObject({
+    verdict: 'accepted',
+    hasAcceptedOutage: true,
+  });
+  expect(judge([{}], [stale], kinds)).toMatchObject({ verdict: 'accepted', hasAcceptedOutage: false });
+});
+
+test('no kind excuses a hang, even if both builds have it', () => {
+  const { findings } = judge([hang], [hang], [{ name: 'anything', covers: () => true }]);
+  expect(findings).toEqual([{ at: 0, check: 'failure', text: hang }]);
+});
+
 test('a report has the commands, and both outcomes where they differ', () => {
   expect(describeComparison(judge([{}, {}], [{}, { code: 1, ...outage }])).split('\n')).toEqual([
     '  web',
     '  1. stack rollback shop',
-    '       both: exit 0 after 5 s, web:2 first, schema 2',
+    '       both: exit 0 after 5 s, web:2 first, route to web, schema 2',
     '  2. stack rollback shop',
-    '       base: exit 0 after 5 s, web:2 first, schema 2',
-    '        now: exit 1 after 5 s, web down, schema 2',
+    '       base: exit 0 after 5 s, web:2 first, route to web, schema 2',
+    '        now: exit 1 after 5 s, web down, route to web unanswered, schema 2',
     '         => down: web',
   ]);
 });
@@ -70,13 +93,16 @@ test('a seed always draws the same list, and a hundred draw every kind of step a
   expect(drawList(7)).toEqual(lists[7]);
   const kinds = new Set(lists.flatMap(({ steps }) => steps.map(({ kind }) => kind)));
   expect([...kinds]).toEqual(expect.arrayContaining(['updates in any order', 'command during a deploy']));
-  expect(kinds.size).toBe(24);
+  expect(kinds.size).toBe(34);
   expect(JSON.stringify(lists)).toContain('"required":false');
 });
 
 test.each([
   ['a volume of the database', ({ services }) => services.db.volumes !== undefined],
   ['a volume of code', ({ services }) => (services.web.volumes ?? services.worker.volumes) !== undefined],
+  ['a route', ({ services }) => services.web['x-routes'] !== undefined],
+  ['a password on the route', ({ services }) => services.web['x-routes']?.[0].auth !== undefined],
+  ['a published port', ({ services }) => services.web.ports !== undefined],
   ['lookups of images', ({ looksUp }) => looksUp],
   ['the default deadlines', ({ services }) => !JSON.stringify(services).includes('x-progress-deadline')],
 ])('some of twenty lists have %s, and some do not', (_, has) => {

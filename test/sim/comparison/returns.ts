@@ -44,9 +44,10 @@ function checkCommand(command: Command, entries: ReadonlyMap<number, Entry>): st
     // The failed deploy itself may have changed the migration.
     if (wanted === undefined || (key === 'migrate' && file !== undefined)) return [];
     const had = [before, file, ...since].flatMap((one) => one?.[key] ?? []);
-    const mayKeep =
-      had.some(({ password }) => password === now.password) &&
-      new RegExp(`shop_${key}\\b.* keeps? the updated content of .*secret shop_pw`).test(text);
+    // It may also return to a password between the two, which a line on that secret has to say.
+    const words = now.password === before[key]?.password ? 'keeps the updated content' : '';
+    const isNamed = (line: string) => [`shop_${key}`, 'secret shop_pw', words].every((part) => line.includes(part));
+    const mayKeep = had.some(({ password }) => password === now.password) && text.split('\n').some(isNamed);
     const isRight =
       now.image === wanted.image &&
       now.settings === wanted.settings &&
