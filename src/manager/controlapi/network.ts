@@ -1,10 +1,12 @@
 /** Creates and removes networks. The allocator assigns their addresses. */
+
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import { clusterNetworkOf } from '../../model/cluster/labels.ts';
 import { lookup } from '../../model/lookup.ts';
 import { isPseudoNetwork } from '../../model/networks/network.ts';
 import type { Network } from '../../model/objects.ts';
+import { listWaitingUsers } from '../../model/services/next-spec.ts';
 import type { NetworkSpec } from '../../model/spec.ts';
 import { type Block, formatBlock, overlaps, parseBlock } from '../../model/values/ip.ts';
 import { sharedSubnetOption, vxlanIdOption } from '../../model/values/network-options.ts';
@@ -102,7 +104,7 @@ export const removeNetwork: Handler<'network.remove'> = async ({ store }, reques
 
 /** Throws if a service or a live task uses the network. Tasks of removed services do not count. */
 function checkUnused(view: ClusterView, networkId: string): void {
-  for (const service of view.servicesUsingNetwork(networkId)) {
+  for (const service of [...view.servicesUsingNetwork(networkId), ...listWaitingUsers(view, networkId)]) {
     throw new ClusterError('failed_precondition', `network ${networkId} is in use by service ${service.id}`);
   }
   for (const task of view.tasksUsingNetwork(networkId)) {

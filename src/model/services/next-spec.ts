@@ -1,6 +1,7 @@
 /** Reads the write that waits beside a service (`Service.next`). Pure. */
 
 import type { ServiceSpec } from '../spec.ts';
+import type { ClusterView } from '../view.ts';
 import type { Service } from './service.ts';
 
 type WithNext = Pick<Service, 'next'>;
@@ -24,4 +25,9 @@ export function listUsedSpecs(service: Pick<Service, 'spec' | 'next'>): readonly
 /** Whether the service is new, and may not start before its migrations have succeeded. */
 export function isUnreleased({ next }: WithNext): boolean {
   return next !== undefined && next.spec === undefined && next.rotation === undefined;
+}
+
+/** Lists the services whose waiting spec has this secret, config or network id, or this volume. */
+export function listWaitingUsers(view: Pick<ClusterView, 'servicesBy'>, key: string): readonly Service[] {
+  return [...view.servicesBy('waiting', `uses ${key}`)];
 }

@@ -15,15 +15,17 @@ export const questionsMax = 2_000;
 /** Leaves a write the time for its entry, within the ten seconds of a call between managers. */
 const answersLimitMs = 6_000;
 
+export type InquiryOptions = Pick<ControlApiOptions, 'store' | 'clock' | 'ask'>;
+
 /** One round of questions. A first look notes them, and a look after `ask` has the answers. */
 export class Inquiry {
-  readonly #options: ControlApiOptions;
+  readonly #options: InquiryOptions;
   readonly #limitedTo: string | undefined;
   readonly #questions = new Map<string, readonly [nodeId: string, question: VolumeQuestion]>();
   readonly #replies = new Map<string, NodeReply | undefined>();
   #hasAsked = false;
 
-  constructor(options: ControlApiOptions, limitedTo: string | undefined) {
+  constructor(options: InquiryOptions, limitedTo: string | undefined) {
     this.#options = options;
     this.#limitedTo = limitedTo;
   }

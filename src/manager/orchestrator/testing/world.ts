@@ -2,6 +2,7 @@
  * For tests: a store without consensus, a clock that is moved by hand, the leader loops, and agents
  * that obey at once.
  */
+
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { assert } from '../../../lib/assert.ts';
 import type { Clock } from '../../../lib/clock.ts';
@@ -17,6 +18,7 @@ import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { noteAbsentDependency } from '../../../tasks/absent-dependency.ts';
 import { reported } from '../../../tasks/report.ts';
 import { createAllocator } from '../../allocator/index.ts';
+import { createTurnsLoop } from '../../controlapi/index.ts';
 import { createClaimsLoop } from '../../placement/claims-loop.ts';
 import { createPlacement } from '../../placement/index.ts';
 import type { LeaderLoop } from '../../store/port.ts';
@@ -114,6 +116,7 @@ export class World {
       createAllocator({ store, clock, log: silentLog }),
       createPlacement({ store, clock, log: silentLog }),
       createClaimsLoop({ store, clock, log: silentLog }),
+      createTurnsLoop({ store, clock, log: silentLog }),
       ...createOrchestrators({ store, clock, random, log: silentLog, tenure: { since: clock.time } }),
     ];
     for (const loop of this.#loops) loop.start();

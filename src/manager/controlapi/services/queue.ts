@@ -1,0 +1,157 @@
+/**
+ * Decides whether a service gets a checked spec at once, or whether the spec waits beside it
+ * (`tasks/releases/next.ts`). `turns.ts` makes the writes that wait.
+ */
+
+import { defined } from '../../../lib/defined.ts';
+import { ClusterError } from '../../../lib/errors.ts';
+import { listed } from '../../../lib/listed.ts';
+import { sameMode } from '../../../model/equal.ts';
+import { assertMayWait, mayWait } from '../../../model/kinds.ts';
+import { lookup } from '../../../model/lookup.ts';
+import type { ControlRequest } from '../../../model/messages/control.ts';
+import type { Service } from '../../../model/objects.ts';
+import { imageIn } from '../../../model/releases/image-pin.ts';
+import { isScaled } from '../../../model/releases/update.ts';
+import { listVersions, usesVersion, withVersions } from '../../../model/services/file-versions.ts';
+import { stackLabel } from '../../../model/services/labels.ts';
+import { mergeSpecs } from '../../../model/services/merge-specs.ts';
+import { isUnreleased, isWaiting } from '../../../model/services/next-spec.ts';
+import type { AwaitedChange, NextSpec, WriteRecords } from '../../../model/services/service.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import { runsOnce } from '../../../tasks/releases/change.ts';
+import { isRun } from '../../../tasks/releases/dependencies.ts';
+import { sameCode } from '../../../tasks/releases/migration.ts';
+import { type AskedWrite, isInDeploy, listExpectedChanges, listOpenChanges } from '../../../tasks/releases/next.ts';
+import type { Transaction } from '../../store/port.ts';
+import { queueWrite, writeWaitingRotation } from '../../writes/next.ts';
+import { omitNext, writeSpec } from '../../writes/service.ts';
+
+/** A request for a spec that has passed its checks. */
+export interface SpecRequest extends Pick<ControlRequest<'service.update'>, 'intent' | 'leaves' | 'limitedTo'> {
+  readonly spec: ServiceSpec;
+  readonly records: WriteRecords;
+}
+
+export function writeOrQueue(tx: Transaction, service: Service, request: SpecRequest): void {
+  const { spec, records, intent } = request;
+  const next = isWaiting(service) ? service.next : undefined;
+  const isRelease = records.step !== undefined || intent !== undefined || imageIn(spec) !== imageIn(service.spec);
+  if (isUnreleased(service)) writeUnreleased(tx, service, request, isRelease);
+  else if (next?.spec !== undefined && intent === 'amend') amend(tx, service, next, request);
+  else if (next?.spec !== undefined && !isRelease) writeToBoth(tx, service, { ...next, spec: next.spec }, request);
+  else if (next?.rotation !== undefined && (isRelease || bringsCode(service, spec))) {
+    // The new password must not be lost with the record, nor wait for a release that may fail.
+    const { rotation } = next;
+    const replaced = listVersions(service.spec.TaskTemplate).find(({ Name }) => Name === rotation.Name);
+    const rotated = usesVersion(spec, replaced?.ID ?? '') ? withVersions(spec, [rotation]) : spec;
+    writeOrQueue(tx, writeWaitingRotation(tx, service), { ...request, spec: rotated });
+  } else writeNew(tx, service, request, isRelease);
+}
+
+/** Lets the first tasks of a new service wait for its unfinished migrations. */
+export function queueFirstTasks(tx: Transaction, id: string, { records, limitedTo, intent }: SpecRequest): void {
+  const service = lookup(tx, 'service', id);
+  const write = { records: defined({ by: records.by, step: records.step }), ...defined({ limitedTo }), at: tx.now };
+  const open = listOpenChanges(tx, service, write, isRun);
+  const after = intent === 'release' ? addExpected(tx, service, write, open) : open;
+  if (after.length > 0) queueWrite(tx, service, { ...write, after });
+}
+
+/** Whether Docker's `stack deploy` creates the service. Our own sends a step. */
+export function isCreatedByDocker(spec: ServiceSpec, { step }: WriteRecords): boolean {
+  return step === undefined && spec.Labels[stackLabel] !== undefined;
+}
+
+function bringsCode(service: Service, spec: ServiceSpec): boolean {
+  return !sameCode(service.spec.TaskTemplate, spec.TaskTemplate);
+}
+
+/** Writes a service that has never been allowed to start. It has no code to keep meanwhile. */
+function writeUnreleased(tx: Transaction, service: Service, request: SpecRequest, isRelease: boolean): void {
+  const { spec, records } = request;
+  const asksAgain = isRelease || (!isWaiting(service) && !isScaled(service.spec, spec));
+  writeSpec(tx, asksAgain ? omitNext(service) : service, spec, records);
+  if (asksAgain) queueFirstTasks(tx, service.id, request);
+}
+
+/** Replaces the waiting spec by one that a client has made from it. */
+function amend(tx: Transaction, service: Service, next: NextSpec, { spec, records, ...request }: SpecRequest): void {
+  const { limitedTo: _, ...rest } = next;
+  const isSameImage = next.spec !== undefined && imageIn(next.spec) === imageIn(spec);
+  const { commit, registryAuth, ...kept } = next.records;
+  const amended = {
+    ...rest,
+    spec,
+    records: {
+      ...kept,
+      ...defined({ registryAuth: records.registryAuth ?? registryAuth }),
+      ...(isSameImage && defined({ commit })),
+    },
+    ...defined({ limitedTo: request.limitedTo }),
+  };
+  queueWrite(tx, service, amended, { by: records.by });
+}
+
+/**
+ * Makes a change by hand at once, and also in the waiting spec, which would otherwise undo it.
+ * Errors: `failed_precondition`.
+ */
+function writeToBoth(
+  tx: Transaction,
+  service: Service,
+  next: NextSpec & { readonly spec: ServiceSpec },
+  { spec, records }: SpecRequest,
+): void {
+  const { spec: merged, conflicts } = mergeSpecs({ before: service.spec, changed: spec, waiting: next.spec });
+  if (conflicts.length > 0) {
+    throw new ClusterError(
+      'failed_precondition',
+      `service ${spec.Name} has an update that waits, and that changes ${listed(conflicts)} too. Run this command again after that update, or drop it first with "tscluster service rollback ${spec.Name}"`,
+    );
+  }
+  const askedMode = next.askedMode ?? (sameMode(merged.Mode, next.spec.Mode) ? undefined : next.spec.Mode);
+  writeSpec(tx, { ...service, next: { ...next, spec: merged, ...defined({ askedMode }) } }, spec, records);
+}
+
+/** Writes or queues a spec that takes the place of any that waits. */
+function writeNew(tx: Transaction, service: Service, request: SpecRequest, isRelease: boolean): void {
+  const { spec, records, limitedTo, leaves = [] } = request;
+  const judged = { mounts: service.spec.TaskTemplate.ContainerSpec.Mounts ?? [], leaves };
+  const write = { spec, records, judged, ...defined({ limitedTo }), at: tx.now };
+  const runsCode = bringsCode(service, spec) || (isRelease && runsOnce(tx, service));
+  const after = runsCode ? listAwaitedChanges(tx, service, write, request, isRelease) : [];
+  // A plan judges the stack as it will be in the end, so it writes each spec at once.
+  const isPlan = records.step?.Number === 0;
+  if (after.length > 0 && isPlan) assertMayWait(tx, spec.Name, after);
+  if (after.length === 0 || isPlan) writeSpec(tx, isRelease ? omitNext(service) : service, spec, records);
+  else queueWrite(tx, omitNext(service), { ...write, after });
+}
+
+/**
+ * Lists what new code waits for: the changes that are under way or of its own deploy, and for a
+ * release each unfinished migration. Any other failure from before keeps no repair back.
+ */
+function listAwaitedChanges(
+  tx: Transaction,
+  service: Service,
+  write: AskedWrite,
+  { intent }: SpecRequest,
+  isRelease: boolean,
+): readonly AwaitedChange[] {
+  if (!isRelease && !mayWait(tx)) return [];
+  const open = listOpenChanges(tx, service, write, (dependency, { state }) =>
+    isRun(dependency) ? isRelease : state === 'underway' || isInDeploy(dependency.service, service, write),
+  );
+  return intent === 'release' ? addExpected(tx, service, write, open) : open;
+}
+
+function addExpected(
+  tx: Transaction,
+  service: Service,
+  write: AskedWrite,
+  open: readonly AwaitedChange[],
+): readonly AwaitedChange[] {
+  const expected = listExpectedChanges(tx, service, write);
+  return [...open.filter(({ name }) => !expected.some((one) => one.name === name)), ...expected];
+}

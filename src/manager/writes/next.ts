@@ -1,0 +1,82 @@
+/** Stores, makes and fails the write that waits beside a service (`Service.next`). */
+
+import { defined } from '../../lib/defined.ts';
+import { assertMayWait } from '../../model/kinds.ts';
+import { lookup } from '../../model/lookup.ts';
+import type { Service } from '../../model/objects.ts';
+import { keepAccessRules } from '../../model/releases/rollback.ts';
+import { isPaused } from '../../model/releases/update.ts';
+import { withVersions } from '../../model/services/file-versions.ts';
+import type { NextFailure, NextSpec, WriteRecords } from '../../model/services/service.ts';
+import type { ServiceMode, ServiceSpec } from '../../model/spec.ts';
+import type { Transaction } from '../store/port.ts';
+import { recordLateStep } from './deploys.ts';
+import { recorded } from './records.ts';
+import { writeRotation, writeSpec } from './service.ts';
+
+/**
+ * Stores the write beside the service. Only its `auth` and `allow` are written at once, so that a
+ * failed migration leaves no route open. Errors: `failed_precondition`, beside an older manager.
+ */
+export function queueWrite(
+  tx: Transaction,
+  service: Service,
+  next: NextSpec,
+  { by, step }: WriteRecords = next.records,
+): void {
+  if (next.provisionalSince === undefined) assertMayWait(tx, service.spec.Name, next.after);
+  const queued = { ...service, next };
+  if (next.spec === undefined) return tx.update('service', queued);
+  const records = defined({ by, step });
+  const guarded = keepAccessRules(service.spec, [next.spec]);
+  if (guarded === service.spec) return tx.update('service', recorded(queued, service, records, tx.now));
+  writeSpec(tx, queued, guarded, records);
+  // Nobody has asked for another attempt at the code of a paused update.
+  const { updateStatus, updateProgress } = service;
+  if (isPaused(service))
+    tx.update('service', { ...lookup(tx, 'service', service.id), ...defined({ updateStatus, updateProgress }) });
+}
+
+/** Returns the service without its record, for the write that fulfils it. */
+function withoutRecord({ next: _, ...service }: Service): Service {
+  return service;
+}
+
+/** Gives the service the spec that has waited. `spec` is that one after its checks. */
+export function writeWaitingSpec(tx: Transaction, service: Service, spec: ServiceSpec): void {
+  const { records = {}, askedMode } = service.next ?? {};
+  writeSpec(tx, withoutRecord(service), spec, records);
+  if (askedMode !== undefined) recordScaling(tx, service, askedMode);
+  if (records.step !== undefined) recordLateStep(tx, lookup(tx, 'service', service.id));
+}
+
+/** Records a scaling during the wait as one after the write, so that a rollback leaves it. */
+function recordScaling(tx: Transaction, { id, next, scaling: earlier }: Service, askedMode: ServiceMode): void {
+  const service = lookup(tx, 'service', id);
+  const { deployed, revision = 1 } = service;
+  tx.update('service', {
+    ...service,
+    scaling: { at: tx.now, ...earlier, revision, from: askedMode },
+    ...(next?.records.step && deployed && { deployed: { ...deployed, After: { ...deployed.After, Mode: askedMode } } }),
+  });
+}
+
+/** Gives the service the version of a secret or config that has waited. Returns the service. */
+export function writeWaitingRotation(tx: Transaction, service: Service): Service {
+  const { rotation, records } = service.next ?? {};
+  if (rotation === undefined) return service;
+  writeRotation(tx, withoutRecord(service), withVersions(service.spec, [rotation]), rotation, records?.by);
+  return lookup(tx, 'service', service.id);
+}
+
+/** Lets the first tasks of a new service start. */
+export function releaseFirstTasks(tx: Transaction, service: Service): void {
+  tx.update('service', withoutRecord(service));
+}
+
+/** Records that the write is never made. Its registry credentials are of no further use. */
+export function failWrite(tx: Transaction, service: Service, failure: Omit<NextFailure, 'at'>): void {
+  if (service.next === undefined) return;
+  const { registryAuth: _, ...records } = service.next.records;
+  tx.update('service', { ...service, next: { ...service.next, records, failure: { ...failure, at: tx.now } } });
+}
