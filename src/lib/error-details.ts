@@ -9,6 +9,7 @@ const errorCodes = [
   'unknown_endpoint', // the daemon is older than its client
   'manager_disk', // a manager's disk or log has held up the change
   'pull_limit', // a registry limits the requests of this login or address
+  'overtaken', // another deploy or a rollback has begun during this deploy
   'partial_backup', // nothing has begun; the request works without `whole`
 ] as const;
 

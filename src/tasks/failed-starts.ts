@@ -1,7 +1,8 @@
-/** Follows a slot whose tasks fail one after the other for a reason that no retry mends. Pure. */
+/** Follows a slot whose tasks fail one after the other. Pure. */
 
 import type { Task } from '../model/objects.ts';
-import type { FailedStarts, FailureReason } from '../model/task.ts';
+import type { Crashes, FailedStarts, FailureReason } from '../model/task.ts';
+import { TaskState } from '../model/task-state.ts';
 import { imageWithoutDigest } from '../model/values/image-reference.ts';
 import { endOf } from './restarts.ts';
 import { endedByItself } from './task.ts';
@@ -35,6 +36,13 @@ export function getFailedStarts(task: Task): FailedStarts | undefined {
     deniedNodeIds: isNewNode ? [...denied, nodeId].slice(-deniedNodesMax) : denied,
     hasTriedAllNodes: !isNewNode,
   };
+}
+
+/** Returns the crashes of the task's slot, including its own. A rejected task has run no program. */
+export function getCrashes(task: Task): Crashes | undefined {
+  const { crashes: before, status } = task;
+  if (!endedByItself(task) || status.state === TaskState.rejected) return before;
+  return { firstAt: before?.firstAt ?? endOf(task), lastAt: endOf(task) };
 }
 
 export function describeFailedStarts({ reason }: FailedStarts, image: string): string {

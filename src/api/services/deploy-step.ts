@@ -9,6 +9,7 @@ import { fitVariables } from '../../model/services/variable-record.ts';
 import { checkName } from '../../model/values/names.ts';
 import { decodeBody } from '../body.ts';
 import { param } from '../query.ts';
+import { readCount } from './history.ts';
 
 const keyLabelsMax = 100;
 const keyLabelLengthMax = 100;
@@ -71,7 +72,8 @@ function readStep(request: FastifyRequest): DeployRecords {
     throw invalid(`step: at most ${keyLabelsMax} labels of ${keyLabelLengthMax} characters`);
   if ((step.WorkedPorts?.length ?? 0) > routesMax) throw invalid(`step: at most ${routesMax} ports`);
   if (step.Commit !== undefined) checkCommit(step.Commit);
-  return { step };
+  const entry = param(request, 'entry');
+  return { step, ...(entry && { entry: readCount(entry, 'deploy') }) };
 }
 
 function readCommit(request: FastifyRequest): DeployRecords {

@@ -79,9 +79,13 @@ function isOpen(stack: Stack): boolean {
   return stack.history.returningTo === undefined && getOutcome(stack)?.state !== 'worked';
 }
 
-/** Whether time alone may change the outcome. That takes a task that runs, and is still judged. */
+/**
+ * Whether time alone may change the outcome. That takes a service whose deadline lies ahead, or a
+ * task that runs, and is still judged.
+ */
 function mayProgress(stack: Stack): boolean {
   const { view, now, services } = stack;
+  if (getOutcome(stack)?.isOpen) return true;
   const hasFailed = getOutcome(stack)?.state === 'failed';
   return services.some(({ id, spec }) =>
     [...view.tasksOfService(id)].some(

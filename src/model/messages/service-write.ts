@@ -5,6 +5,11 @@ import type { DeployStep } from '../services/service.ts';
 /** What `stack deploy` records beside the spec that it writes. */
 export interface DeployRecords {
   readonly step?: DeployStep;
+  /**
+   * With `step`, after a command's first write: the number that the history has given its deploy.
+   * The write is refused if another deploy or a rollback has begun since.
+   */
+  readonly entry?: number;
   /** The git commit that the image was built from. */
   readonly commit?: string;
   /** The names of the variables that are set. */

@@ -15,10 +15,20 @@ export interface ApiDeploy {
   /** It stands for changes by hand or by another client, or for the time before the history. */
   readonly IsByHand?: true;
   readonly Outcome: DeployOutcome['state'];
-  /** The first few services that have failed or are unfinished. */
+  /** The services that have failed or are unfinished. */
   readonly Causes?: readonly string[];
-  /** Why the first of them cannot start. */
+  /** Why the first of them has failed. */
   readonly Message?: string;
+  /** Each service that has failed, and then those that were held. 0.9.0 has recorded none. */
+  readonly Failures?: readonly ApiDeployFailure[];
+  /** How many further services have failed or were held. */
+  readonly MoreCauses?: number;
+  /** Some of its services are still under way. */
+  readonly IsOpen?: true;
+  /** The leader has yet to store this outcome. */
+  readonly IsUnstored?: true;
+  /** Another deploy or a rollback has begun since, so the outcome stays as it is. */
+  readonly IsOvertaken?: true;
   /** It has not worked, but a service that it changed has served. */
   readonly IsInPart?: true;
   /** It was made or returned to last. */
@@ -29,6 +39,13 @@ export interface ApiDeploy {
   readonly IsWayBack?: true;
   /** A rollback that names no deploy passes over it. */
   readonly IsPassed?: true;
+}
+
+export interface ApiDeployFailure {
+  readonly Service: string;
+  readonly Message: string;
+  /** The service has only waited for another one, which has failed. */
+  readonly IsHeld?: true;
 }
 
 /** What a return to one deploy would do. */

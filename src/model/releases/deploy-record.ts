@@ -38,6 +38,8 @@ interface RemovedService {
   readonly last: number;
   /** The deploys in which it had each of its routes and ports (`addresses.ts`). Absent: unknown. */
   readonly served?: Readonly<Record<string, readonly number[]>>;
+  /** The deploy `last` had changed it. */
+  readonly isChanged?: true;
 }
 
 export interface DeployRecord {
@@ -55,19 +57,43 @@ export interface DeployRecord {
   readonly commit?: string;
   /** What has happened to secrets of routes since `follows`. Up to `secretChangesMax`. */
   readonly routeSecrets?: readonly SecretChange[];
+  /**
+   * The services with a route that did not work when the deploy began. The routes of all others
+   * have to stay open. Absent: unknown, or more than `failuresMax`.
+   */
+  readonly closedBefore?: readonly string[];
   /** Its client has yet to send a step. */
   readonly hasStepsLeft?: true;
   /** Absent: the deploy has neither worked nor failed so far. */
   readonly outcome?: DeployOutcome;
 }
 
+/** The most services that the record of a deploy names. */
+export const failuresMax = 50;
+
+export interface DeployFailure {
+  readonly service: string;
+  readonly message: string;
+  /** The service has only waited for another one, which has failed. */
+  readonly isHeld?: true;
+}
+
 export interface DeployOutcome {
   /** `worked` is final. */
   readonly state: 'worked' | 'failed' | 'unfinished';
-  /** The first few services that are the cause of any other state. */
+  /** The services that are the cause of any other state. Up to `failuresMax`. */
   readonly services: readonly string[];
-  /** Why the first of them cannot start, if the leader knows. */
+  /** Why the first of them has failed. */
   readonly message?: string;
+  /**
+   * Each service that has failed, and then those that were held. Up to `failuresMax`. Absent in a
+   * record of 0.9.0.
+   */
+  readonly failures?: readonly DeployFailure[];
+  /** How many further services have failed or were held. */
+  readonly more?: number;
+  /** Some services are still under way, and each of them will work or fail without a command. */
+  readonly isOpen?: true;
   /** It has not worked, but a service that it changed has served. */
   readonly isInPart?: true;
   /** One of its migrations or one-time jobs has not succeeded. */
@@ -82,4 +108,6 @@ export interface DeployPoint {
   readonly mode: ServiceMode;
   /** That one deploy has to show that the service works. */
   readonly isChanged?: true;
+  /** That deploy's write has not been made, so `revision` is still the one from before it. */
+  readonly isWaiting?: true;
 }

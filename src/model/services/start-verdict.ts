@@ -6,9 +6,10 @@ import type { FailureReason } from '../task.ts';
 export interface StartVerdict {
   /**
    * `route-port`: the program does not listen where a route leads. `first-start`: a database's
-   * first start was interrupted. A later release may have more values.
+   * first start was interrupted. `crash`: the program keeps ending. A later release may have more
+   * values.
    */
-  readonly Reason: FailureReason | 'route-port' | 'first-start';
+  readonly Reason: FailureReason | 'route-port' | 'first-start' | 'crash';
   readonly Message: string;
   /** False: it is too early to tell. */
   readonly HasFailed: boolean;

@@ -17,21 +17,24 @@ import type { FailedStarts } from '../../model/task.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { describeClosedPort, findClosedCause, locateListener } from '../closed-port.ts';
-import { describeFailedStarts, getFailedStarts } from '../failed-starts.ts';
+import { describeFailedStarts, getCrashes, getFailedStarts } from '../failed-starts.ts';
 import { isHealthyOn } from '../serving.ts';
 import { slotsOf } from '../slot.ts';
-import { isOnNode } from '../task.ts';
+import { isLive, isOnNode } from '../task.ts';
 import { isUpToDate } from '../up-to-date.ts';
 import { listInterruptedUses } from '../volumes/interrupted-starts.ts';
-import { hasWorked } from './change.ts';
+import { getChangeTime, hasWorked, listTasks, runsOnce } from './change.ts';
 import { revisedAt } from './migration.ts';
+import { hasWorked as hasEverServed } from './trial.ts';
 
 /** How long tasks must keep failing. An image may be on its way, pushed beside the deploy. */
 const failingMs = 30_000;
+/** How long a new program may keep crashing. Some crash until their database is up. */
+const crashingMs = 120_000;
 /** How long a program gets to open a route's port. Most programs listen sooner. */
 const listenMs = 10_000;
 /** How long a program gets that listens on another port. Some open a port for metrics first. */
-const otherPortMs = 60_000;
+export const otherPortMs = 60_000;
 /** How long a route that has worked may stay closed. */
 const returnMs = 60_000;
 
@@ -39,7 +42,67 @@ const returnMs = 60_000;
 export function judgeStart(view: ClusterView, service: Service, now: number): StartVerdict | undefined {
   // An update has its own verdict, and is first left to end.
   if (isStopped(service) || isUpdating(service)) return undefined;
-  return judgeFirstStart(view, service) ?? judgeFailedStarts(view, service) ?? judgeRoutedPorts(view, service, now);
+  const verdict = judgeFirstStart(view, service) ?? judgeFailedStarts(view, service);
+  // A deploy's service may need the deploy's other services, so the deploy judges its crashes.
+  const crashes = service.deployed === undefined ? judgeCrashes(view, service, now) : undefined;
+  return verdict ?? (crashes?.HasFailed ? crashes : judgeRoutedPorts(view, service, now));
+}
+
+/**
+ * Judges a service that has never been updated and never served, and whose program keeps ending.
+ * `readyAt`: since when all that it may need works. It gets at least one attempt after that,
+ * however long its back-off has grown. A service with its own deadline gets all of that time.
+ */
+export function judgeCrashes(view: ClusterView, service: Service, now: number, readyAt = 0): StartVerdict | undefined {
+  const { spec, updateStatus } = service;
+  if (updateStatus !== undefined || hasOwnDeadline(spec) || runsOnce(view, service)) return undefined;
+  const tasks = listTasks(view, service).filter((task) => isUpToDate(task, service, view));
+  const crashes = tasks.flatMap((task) => getCrashes(task) ?? []).filter(({ firstAt, lastAt }) => lastAt > firstAt);
+  if (crashes.length === 0 || hasEverServed(view, service, now)) return undefined;
+  const firstAt = crashes.reduce((first, one) => Math.min(first, one.firstAt), now);
+  const lastAt = crashes.reduce((last, one) => Math.max(last, one.lastAt), 0);
+  const since = Math.max(firstAt, readyAt, getChangeTime(service));
+  const isTrying = tasks.some((task) => task.desired === TaskState.running && isLive(task));
+  const HasFailed = now >= since + crashingMs && lastAt > since && !isTrying;
+  const Message = `its tasks have kept crashing for ${crashingMs / 60_000} minutes`;
+  return { Reason: 'crash', Message, HasFailed, At: HasFailed ? lastAt : since + crashingMs };
+}
+
+/**
+ * Returns when an update gives up a running task that owes a port, and listens elsewhere. Undefined:
+ * only the progress deadline does. The time begins anew with each report of where it listens.
+ */
+export function findListenDeadline(task: Task, { spec }: Service): number | undefined {
+  if (task.status.listeners === undefined || task.runningSince === undefined || hasOwnDeadline(spec)) return undefined;
+  const { monitorMs } = effectiveUpdateConfig(spec.UpdateConfig);
+  return Math.max(task.runningSince + monitorMs, task.meta.updatedAt) + otherPortMs;
+}
+
+/**
+ * Judges the routes of a service that a deploy has left alone, and that worked before it. They may
+ * be closed for a while after `since`, as when the service connects to its new database.
+ */
+export function judgeKeptRoutes(
+  view: ClusterView,
+  service: Service,
+  now: number,
+  since: number,
+): StartVerdict | undefined {
+  const running = listHealthyTasks(view, service);
+  const port = listRoutedPorts(service.spec).find((one) => running.length > 0 && isRefused(one, running));
+  if (port === undefined) return undefined;
+  const At = since + getReturnMs(service.spec.Labels);
+  const Message = findClosedCause(port, running) ?? describeClosedPort(port);
+  return { Reason: 'route-port', Message, HasFailed: now >= At, At };
+}
+
+/** Whether the service has a route to a port that none of its tasks has open. */
+export function hasClosedRoute(view: ClusterView, service: Service): boolean {
+  return listRoutedPorts(service.spec).some((port) => !isOpen(port, listHealthyTasks(view, service)));
+}
+
+function listHealthyTasks(view: ClusterView, service: Service): readonly Task[] {
+  return listTasks(view, service).filter((task) => isHealthyOn(task, view.get('node', task.nodeId)));
 }
 
 /**
@@ -87,9 +150,7 @@ function findHopelessStarts(task: Task): FailedStarts | undefined {
 function judgeRoutedPorts(view: ClusterView, service: Service, now: number): StartVerdict | undefined {
   const ports = listRoutedPorts(service.spec);
   if (ports.length === 0) return undefined;
-  const running = [...view.tasksOfService(service.id)].filter((task) =>
-    isHealthyOn(task, view.get('node', task.nodeId)),
-  );
+  const running = listHealthyTasks(view, service);
   if (running.length === 0) return undefined;
   const verdicts = ports.flatMap((port) => judgePort(view, port, running, service, now) ?? []);
   return verdicts.find(({ HasFailed }) => HasFailed) ?? verdicts[0];
@@ -106,12 +167,16 @@ function judgePort(
   service: Service,
   now: number,
 ): StartVerdict | undefined {
-  if (running.some(({ status }) => status.routed?.open.includes(port))) return undefined;
+  if (isOpen(port, running)) return undefined;
   const isLost = isRefused(port, running) && hasWorkedBeforeDeploy(view, port, service);
   const At = findPortDeadline(port, running, service, { now, isLost });
   const cause = findClosedCause(port, running) ?? (isLost ? describeClosedPort(port) : undefined);
   if (now < At) return { Reason: 'route-port', Message: cause ?? `port ${port} is not open yet`, HasFailed: false, At };
   return cause === undefined ? undefined : { Reason: 'route-port', Message: cause, HasFailed: true, At };
+}
+
+function isOpen(port: number, running: readonly Task[]): boolean {
+  return running.some(({ status }) => status.routed?.open.includes(port));
 }
 
 function isRefused(port: number, running: readonly Task[]): boolean {

@@ -21,9 +21,10 @@ export function showsTrouble(tasks: readonly ApiTask[], { job }: Progress): bool
  * because the user may just have removed the obstacle.
  */
 export function measureStallMs({ UpdatedAt }: ApiService, tasks: readonly ApiTask[], date: number): number {
+  return isStarting(tasks) ? 0 : Math.max(0, date - Date.parse(UpdatedAt));
+}
+
+export function isStarting(tasks: readonly ApiTask[]): boolean {
   const startStates = ['assigned', 'accepted', 'preparing', 'ready', 'starting'];
-  const isStarting = tasks.some(
-    ({ DesiredState, Status }) => DesiredState === 'running' && startStates.includes(Status.State),
-  );
-  return isStarting ? 0 : Math.max(0, date - Date.parse(UpdatedAt));
+  return tasks.some(({ DesiredState, Status }) => DesiredState === 'running' && startStates.includes(Status.State));
 }

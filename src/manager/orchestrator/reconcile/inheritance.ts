@@ -3,7 +3,7 @@ import { defined } from '../../../lib/defined.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { inheritRoom, listOngoingTasks } from '../../../scheduler/index.ts';
-import { getFailedStarts } from '../../../tasks/failed-starts.ts';
+import { getCrashes, getFailedStarts } from '../../../tasks/failed-starts.ts';
 import { endedByItself, isWanted } from '../../../tasks/task.ts';
 import type { Action } from './action.ts';
 
@@ -23,7 +23,7 @@ export function findPredecessor(
 
 /**
  * Gives `next` what it takes over from `last`: the room that is kept for the slot, the services
- * whose return ends its back-off, and the failed starts of their spec.
+ * whose return ends its back-off, and the failed starts and crashes of their spec.
  */
 export function inherit(view: ClusterView, last: Task, next: Omit<Task, 'meta'>): Omit<Task, 'meta'> {
   const awaitedServiceIds = endedByItself(last) ? last.absentServiceIds : last.awaitedServiceIds;
@@ -31,6 +31,7 @@ export function inherit(view: ClusterView, last: Task, next: Omit<Task, 'meta'>)
     ...next,
     ...defined({ keptRoom: inheritRoom(view, last, next) }),
     ...(next.failures !== undefined && defined({ awaitedServiceIds })),
-    ...(next.specVersion === last.specVersion && defined({ failedStarts: getFailedStarts(last) })),
+    ...(next.specVersion === last.specVersion &&
+      defined({ failedStarts: getFailedStarts(last), crashes: getCrashes(last) })),
   };
 }

@@ -1,0 +1,61 @@
+/** Follows a command's write that waits beside its service, until the leader makes or drops it. */
+
+import type { ApiService } from '../../../client/index.ts';
+import { sameTaskSpec } from '../../../model/equal.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import { sameCode } from '../../../tasks/releases/migration.ts';
+import type { Target } from './outcome.ts';
+
+export interface WriteState {
+  /** `failed`: the leader has given the write up. `dropped`: another command has taken it away. */
+  readonly state: 'waits' | 'failed' | 'dropped' | 'made';
+  readonly message: string;
+  /** The spec that the service is to have, where the write has changed since the last look. */
+  readonly spec?: ServiceSpec | undefined;
+}
+
+const made = { state: 'made', message: '' } as const;
+const dropped = { state: 'dropped', message: 'another command has dropped or replaced its waiting update' } as const;
+
+export class WaitingWrite {
+  readonly #target: Target;
+  /** The service at the last look, while the write waits. */
+  #waiting: ApiService | undefined;
+  #isOver = false;
+
+  constructor(target: Target) {
+    this.#target = target;
+  }
+
+  see(service: ApiService): WriteState {
+    if (this.#isOver) return made;
+    const { Queued } = service.ServiceStatus ?? {};
+    const { QueuedAt, QueuedSpec } = service.TsCluster ?? {};
+    const { before, spec } = this.#target;
+    // A deploy's own write is replaced when the same deploy is repeated, which changes nothing.
+    const isOwn =
+      this.#waiting === undefined
+        ? QueuedAt !== before?.TsCluster?.QueuedAt && (before !== undefined || spec !== undefined)
+        : QueuedAt === this.#waiting.TsCluster?.QueuedAt || spec !== undefined;
+    if (Queued !== undefined && isOwn && !service.Stopped) {
+      this.#waiting = service;
+      return { state: Queued.HasFailed ? 'failed' : 'waits', message: Queued.Message, spec: QueuedSpec };
+    }
+    this.#isOver = true;
+    if (!service.Stopped && this.#keepsOldCode(service)) return dropped;
+    // A rotation has no spec of its own while it waits.
+    return this.#waiting !== undefined && this.#waiting.TsCluster?.QueuedSpec === undefined
+      ? { ...made, spec: service.Spec }
+      : made;
+  }
+
+  /** Whether the service still has what the write was to replace. A rollback tells its own story. */
+  #keepsOldCode({ Spec, UpdateStatus }: ApiService): boolean {
+    const { before, sent = this.#waiting?.TsCluster?.QueuedSpec } = this.#target;
+    const old = this.#waiting ?? before;
+    if (old === undefined || UpdateStatus?.StartedAt !== old.UpdateStatus?.StartedAt) return false;
+    const isChange =
+      sent === undefined ? this.#waiting !== undefined : !sameCode(sent.TaskTemplate, old.Spec.TaskTemplate);
+    return isChange && sameTaskSpec(Spec.TaskTemplate, old.Spec.TaskTemplate);
+  }
+}

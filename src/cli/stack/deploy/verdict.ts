@@ -1,0 +1,128 @@
+/** Reads the outcome that the leader stores for a deploy, by which the command exits. */
+
+import { printable } from '../../../lib/text.ts';
+import type { ApiDeploy } from '../../../model/messages/stack-history.ts';
+import type { Context } from '../../context.ts';
+import { exitCodes } from '../../failure.ts';
+import { printClosedRoutes } from '../../route/announce.ts';
+import { type DeployJudge, type DeployState, overtakenText } from '../../service/wait/deploy-state.ts';
+import { describeWayBack } from '../../service/wait/held-release.ts';
+import type { Target } from '../../service/wait/outcome.ts';
+import type { WaitOptions } from '../../service/wait/progress.ts';
+import { hasEndedBy, type TimeLimit, waitUntil } from '../../waiting.ts';
+
+/** The history judges every service, so that of a large stack is read less often. */
+const pollMs = 200;
+const pollMsPerService = 2;
+/**
+ * How long the leader gets to store an outcome that is plain to see. One of 0.9.0 may never do so,
+ * since it lacks some of the rules.
+ */
+const storeMs = 30_000;
+
+interface Subject {
+  readonly stack: string;
+  /** The deploy's number in the history. Undefined: it has changed nothing, and has no entry. */
+  readonly entry: number | undefined;
+  readonly targets: readonly Target[];
+  readonly limit: TimeLimit;
+}
+
+export class StoredVerdict implements DeployJudge {
+  readonly #ctx: Context;
+  readonly #subject: Subject;
+  readonly #pollMs: number;
+  #state: DeployState | undefined;
+  #dueAt = Number.NEGATIVE_INFINITY;
+
+  constructor(ctx: Context, subject: Subject) {
+    this.#ctx = ctx;
+    this.#subject = subject;
+    this.#pollMs = Math.max(pollMs, subject.targets.length * pollMsPerService);
+  }
+
+  async look(): Promise<DeployState | undefined> {
+    if (this.#ctx.clock.monotonic() >= this.#dueAt) await this.#read();
+    return this.#state;
+  }
+
+  /** Whether the last look has named the service as a cause. */
+  blames(name: string): boolean {
+    return this.#state?.failures.has(name) === true;
+  }
+
+  async awaitVerdict(hasFailed: boolean): Promise<DeployState | undefined> {
+    const { clock } = this.#ctx;
+    const { stack, entry, limit } = this.#subject;
+    if (entry === undefined) return undefined;
+    let since = clock.monotonic();
+    const wait = { see: `tscluster stack history ${stack}`, limit, pollMs: this.#pollMs };
+    await waitUntil(this.#ctx, wait, async () => {
+      const { Outcome, IsOpen, IsUnstored } = (await this.#read()) ?? {};
+      if (IsOpen && !hasFailed) since = clock.monotonic();
+      const isPending = IsUnstored || (IsOpen && !(hasFailed && Outcome === 'failed'));
+      return !isPending || clock.monotonic() - since >= storeMs;
+    }).catch((error: unknown) => {
+      if (!hasEndedBy(error, 'timeout')) throw error;
+    });
+    return this.#state;
+  }
+
+  /**
+   * Waits for the verdict on a deploy whose tasks all run, and reports a failure. Returns whether
+   * the deploy has worked. Undefined: there is no verdict, as for a stopped stack.
+   */
+  async confirm(options: WaitOptions & { readonly worked: readonly string[] }): Promise<boolean | undefined> {
+    const ctx = this.#ctx;
+    const state = await this.awaitVerdict(false);
+    if (state?.hasWorked) return true;
+    if (state === undefined || (state.failures.size === 0 && !state.isOvertaken)) return undefined;
+    const names = [...state.failures.keys()];
+    const wayBack = await options.onFailure?.(state.isOvertaken ? [] : names);
+    const told = names.length === 0 ? [] : await printClosedRoutes(ctx, names, options);
+    const lines = [
+      ...[...state.failures].flatMap(([name, { Message }]) =>
+        told.includes(name) ? [] : `${name}: Error: ${Message}`,
+      ),
+      ...(names.length === 0 ? [`Error: ${overtakenText}`] : []),
+      ...(wayBack === undefined ? [] : [describeWayBack(wayBack)]),
+    ];
+    for (const line of lines) ctx.stderr.write(`${printable(line)}\n`);
+    ctx.fail(exitCodes.failure);
+    return false;
+  }
+
+  async #read(): Promise<ApiDeploy | undefined> {
+    const { stack, entry, targets } = this.#subject;
+    const deploys = await (await this.#ctx.client()).services.listDeploys(stack);
+    const deploy = deploys.find(({ Number, IsPresent }) => (entry === undefined ? IsPresent : Number === entry));
+    this.#dueAt = this.#ctx.clock.monotonic() + this.#pollMs;
+    this.#state = deploy && (entry === undefined ? readRepeated(deploy, targets) : readState(deploy));
+    return deploy;
+  }
+}
+
+function readState(deploy: ApiDeploy): DeployState {
+  const { Outcome, Causes = [], Message = 'it has failed', Failures } = deploy;
+  // A leader of 0.9.0 gives only the first cause.
+  const failures =
+    Failures ?? Causes.map((Service, at) => ({ Service, Message: at === 0 ? Message : 'it has failed' }));
+  return {
+    hasWorked: Outcome === 'worked',
+    isOpen: deploy.IsOpen === true,
+    isOvertaken: deploy.IsOvertaken === true || deploy.IsPresent !== true,
+    failures: new Map(Outcome === 'failed' ? failures.map((one) => [one.Service, one]) : []),
+  };
+}
+
+/**
+ * Reads the last deploy for one that has changed nothing. Its failures count only for services that
+ * have not gone back by themselves, since the file may be the one from before it.
+ */
+function readRepeated(deploy: ApiDeploy, targets: readonly Target[]): DeployState {
+  const kept = new Set(
+    targets.flatMap(({ ref, before }) => (before?.UpdateStatus?.State?.startsWith('rollback') ? [] : ref)),
+  );
+  const failures = new Map([...readState(deploy).failures].filter(([name]) => kept.has(name)));
+  return { hasWorked: false, isOpen: false, isOvertaken: false, failures };
+}
