@@ -2,6 +2,7 @@
 
 import type { Store } from '../store/port.ts';
 import { deriveClaims } from './claims.ts';
+import { convertHolds } from './holds/convert.ts';
 import { adoptHostnames } from './hostnames.ts';
 import { convertKeptVolumes } from './kept-volumes.ts';
 import { convertObjects } from './objects.ts';
@@ -10,6 +11,7 @@ import { convertObjects } from './objects.ts';
 const migrations: readonly ((store: Store) => Promise<void>)[] = [
   convertObjects,
   deriveClaims,
+  convertHolds,
   adoptHostnames,
   convertKeptVolumes,
 ];

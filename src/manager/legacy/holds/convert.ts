@@ -1,0 +1,124 @@
+/**
+ * Turns the code that an earlier release holds into the spec that runs, and a write that waits
+ * beside it. It runs again whenever 0.9.0 has led, which stores new holds.
+ */
+
+import { defined } from '../../../lib/defined.ts';
+import { lookup } from '../../../model/lookup.ts';
+import type { Revision, Service } from '../../../model/objects.ts';
+import { findCancellation } from '../../../model/releases/cancellation.ts';
+import { findHistory, findPoint } from '../../../model/releases/deploys.ts';
+import { currentRevision, findBuild } from '../../../model/releases/revisions.ts';
+import { isSameRelease } from '../../../model/releases/update.ts';
+import { withVersions } from '../../../model/services/file-versions.ts';
+import { stackLabel } from '../../../model/services/labels.ts';
+import type { NextSpec, NumberedStep } from '../../../model/services/service.ts';
+import type { ClusterView } from '../../../model/view.ts';
+import { runsOnce } from '../../../tasks/releases/change.ts';
+import { hasRunBefore, listDependants, revisedAt } from '../../../tasks/releases/migration.ts';
+import { listRotated } from '../../../tasks/releases/rotation.ts';
+import type { Store, Transaction } from '../../store/port.ts';
+import { omitNext } from '../../writes/service.ts';
+import { type HeldCode, listHeldCode } from './find.ts';
+import { settleIgnored, storeProvisional } from './provisional.ts';
+import { isUnprepared, omitHold, runsWithout } from './records.ts';
+import { rewindService } from './rewind.ts';
+
+export async function convertHolds(store: Store): Promise<void> {
+  const { view } = store;
+  await store.batch(
+    [...view.list('service')].filter(({ next }) => next !== undefined),
+    settleIgnored,
+  );
+  await store.batch(
+    [...view.list('service')].filter((job) => isNeededAgain(view, job)),
+    endCancellation,
+  );
+  const held = await store.transact((tx) => listHeldCode(tx, tx.now));
+  // Dependants come first: if this leader falls midway, each hold that is left still has its cause.
+  await store.batch(held.toReversed(), (tx, one) => convertService(tx, one, held));
+  const ended = [...view.list('service')].filter((service) => 'hold' in service && service.next === undefined);
+  await store.batch(ended, (tx, { id }) => tx.update('service', omitHold(lookup(tx, 'service', id))));
+}
+
+/** Whether a cancelled migration runs all the same, since a dependant has got code that needs it. */
+function isNeededAgain(view: ClusterView, job: Service): boolean {
+  const needsRun = (one: Service): boolean =>
+    findCancellation(one) === undefined &&
+    !isUnprepared(job, one.spec) &&
+    !runsWithout(job, one.spec) &&
+    !hasRunBefore(view, one, one.spec.TaskTemplate);
+  return job.next === undefined && findCancellation(job) !== undefined && listDependants(view, job).some(needsRun);
+}
+
+function endCancellation(tx: Transaction, { id }: Service): void {
+  const { takenBack: _, ...job } = lookup(tx, 'service', id);
+  tx.update('service', job);
+}
+
+function convertService(tx: Transaction, code: HeldCode, all: readonly HeldCode[]): void {
+  const { runs, failure } = code;
+  const service = omitNext(omitHold(lookup(tx, 'service', code.service.id)));
+  const revision = currentRevision(service);
+  const step = findStep(tx, service, runs);
+  const describeAwaited = (name: string): NextSpec['after'][number] => ({
+    name,
+    revision: all.find((one) => one.service.spec.Name === name)?.runs?.number ?? tx.serviceByName(name)?.revision ?? 1,
+  });
+  const write = runs && describeWrite(tx, service, runs);
+  const commit = findBuild(service, revision)?.commit;
+  const next: NextSpec = {
+    ...write,
+    records: defined({ by: revision.by, step, ...(write?.spec && { commit, registryAuth: service.registryAuth }) }),
+    at: Math.max(revisedAt(service), step === undefined ? 0 : (service.deployed?.At ?? 0)),
+    after: code.awaited.map(describeAwaited),
+    ...(failure && {
+      failure: {
+        text: `service ${failure.dependency} comes first, but ${failure.why}`,
+        at: tx.now,
+        dependency: failure.dependency,
+      },
+    }),
+  };
+  if (runs === undefined) tx.update('service', service);
+  else rewindService(tx, noteWaitingStep(service, runs, step), runs);
+  storeProvisional(tx, lookup(tx, 'service', service.id), next);
+}
+
+/** Describes what is held: one rotation, which the same command can try again, or else a spec. */
+function describeWrite(view: ClusterView, service: Service, runs: Revision): Pick<NextSpec, 'spec' | 'rotation'> {
+  const [rotation] = listRotated(service, runs);
+  const isRotation = rotation !== undefined && isSameRelease(withVersions(runs.spec, [rotation]), service.spec);
+  return isRotation && !runsOnce(view, service) ? { rotation } : { spec: service.spec };
+}
+
+/**
+ * Finds the step of the deploy that has asked for the held code. A later deploy that has found the
+ * code in the spec has asked for it too, without a write.
+ */
+function findStep(view: ClusterView, service: Service, runs: Revision | undefined): NumberedStep | undefined {
+  if (service.deployed === undefined) return undefined;
+  const { At: _, After, Before: __, ...step } = service.deployed;
+  if (runs !== undefined && After.Revision <= runs.number) return undefined;
+  const { present = 0 } = findHistory([...view.servicesBy('history', service.spec.Labels[stackLabel] ?? '')]) ?? {};
+  return { ...step, Number: Math.max(step.Number, present) };
+}
+
+/** Returns the service with the records that a deploy's step leaves when its write has to wait. */
+function noteWaitingStep(service: Service, runs: Revision, step: NumberedStep | undefined): Service {
+  const { deployed, deployPoints } = service;
+  if (deployed === undefined || step === undefined) return service;
+  const After = { Revision: runs.number, Mode: deployed.After.Mode };
+  const Before = deployed.Before && { ...deployed.Before, Revision: Math.min(deployed.Before.Revision, runs.number) };
+  const present = findPoint(service, step.Number);
+  const points = present && [...(deployPoints ?? []).filter(({ deploy }) => deploy < step.Number), present];
+  return {
+    ...service,
+    deployed: { ...deployed, ...step, After, ...defined({ Before }) },
+    ...defined({
+      deployPoints: points?.map((one) =>
+        one.revision > runs.number ? { ...one, isChanged: true, isWaiting: true } : one,
+      ),
+    }),
+  };
+}

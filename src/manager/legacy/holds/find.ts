@@ -1,0 +1,207 @@
+/** Finds the code that an earlier release holds, what it waits for, and what runs meanwhile. Pure. */
+
+import { defined } from '../../../lib/defined.ts';
+import type { Revision, Service, Task } from '../../../model/objects.ts';
+import { findDeploy, findHistory } from '../../../model/releases/deploys.ts';
+import { revisionsOf } from '../../../model/releases/revisions.ts';
+import { isPaused, isRollback } from '../../../model/releases/update.ts';
+import { hasSchedule } from '../../../model/services/job.ts';
+import { stackLabel } from '../../../model/services/labels.ts';
+import { isStopped } from '../../../model/services/stopped.ts';
+import type { ClusterView } from '../../../model/view.ts';
+import { completionOf } from '../../../tasks/outcome.ts';
+import {
+  bringsNewCode,
+  getChangeTime,
+  hasBegun,
+  listTasks,
+  runsOnce,
+  sameDeploy,
+} from '../../../tasks/releases/change.ts';
+import {
+  type Dependency,
+  hasDependencies,
+  isOff,
+  isRun,
+  listAwaited,
+  listDependencies,
+  listRequiredMigrations,
+  putDependenciesFirst,
+} from '../../../tasks/releases/dependencies.ts';
+import { hasRun, hasRunBefore, isRolledBack, revisedAt, sameCode } from '../../../tasks/releases/migration.ts';
+import { listOpenChanges } from '../../../tasks/releases/next.ts';
+import { getTrial, judgeRevisions } from '../../../tasks/releases/trial.ts';
+import { endOf } from '../../../tasks/restarts.ts';
+import { isLive } from '../../../tasks/task.ts';
+import { getHold, type Hold, runsWithout } from './records.ts';
+
+export interface HeldCode {
+  readonly service: Service;
+  /** The revision that runs meanwhile. Absent: none does, and the service's first tasks wait. */
+  readonly runs?: Revision;
+  /** The names of the services that the code waits for. */
+  readonly awaited: readonly string[];
+  /** Why it would have to wait for ever. */
+  readonly failure?: Failure;
+}
+
+interface Failure {
+  readonly dependency: string;
+  readonly why: string;
+}
+
+interface Search {
+  readonly view: ClusterView;
+  readonly now: number;
+  /** The held code that has been found so far, by the name of its service. */
+  readonly found: Map<string, HeldCode>;
+}
+
+/** Lists the held code of all services, dependencies first. */
+export function listHeldCode(view: ClusterView, now: number): readonly HeldCode[] {
+  const search: Search = { view, now, found: new Map() };
+  const ordered = [...view.list('service')].filter(
+    ({ spec, next }) => hasDependencies(spec.Labels) && (next === undefined || next.provisionalSince !== undefined),
+  );
+  for (const service of putDependenciesFirst(view, ordered)) {
+    const held = findHeldCode(search, service);
+    if (held !== undefined) search.found.set(service.spec.Name, held);
+  }
+  return [...search.found.values()];
+}
+
+function findHeldCode(search: Search, service: Service): HeldCode | undefined {
+  const { view } = search;
+  const stored = getHold(view, service);
+  const isOrdered = stored !== undefined || hasImpliedHold(view, service);
+  // A migration holds code that has never run also without a hold, as after `rollback --to`.
+  const migrations = listLackedMigrations(view, service);
+  if (!isOrdered && migrations.size === 0) return undefined;
+  const counts = (one: Dependency): boolean =>
+    isRun(one) && !one.isOptional
+      ? migrations.has(one.service.id) || (isOrdered && search.found.has(one.service.spec.Name))
+      : isOrdered && stored?.ignored.includes(one.service.spec.Name) !== true;
+  const { awaited, failures } = assessDependencies(search, service, counts);
+  const [failure] = [...(isOrdered ? listPastFailures(view, service, stored) : []), ...failures];
+  if (awaited.length === 0 && failure === undefined) return undefined;
+  return { service, awaited, ...defined({ failure, runs: findRunningRevision(view, service, stored) }) };
+}
+
+/** Whether a leader of 0.5.0 holds the code. It stores no hold, and only begins no update. */
+function hasImpliedHold(view: ClusterView, service: Service): boolean {
+  const isUntried = service.updateStatus === undefined && getTrial(service) === undefined && !isRolledBack(service);
+  if (!isUntried || hasSchedule(service.spec.Labels) || hasCodeBegun(view, service)) return false;
+  return (!isStopped(service) || hasRunSinceChange(view, service)) && bringsNewCode(view, service);
+}
+
+/**
+ * Whether a task of the service's code has got a node. For a job that is any task of its present
+ * run: a rotation gives a job a spec that has not run, but asks for no new run.
+ */
+function hasCodeBegun(view: ClusterView, service: Service): boolean {
+  const { spec, jobStatus } = service;
+  const isOfCode = (task: Task): boolean =>
+    jobStatus === undefined || hasSchedule(spec.Labels)
+      ? sameCode(task.spec, spec.TaskTemplate)
+      : task.jobIteration === jobStatus.iteration;
+  return listTasks(view, service).some((task) => hasBegun(task) && isOfCode(task));
+}
+
+/** Whether old code has run since the service got its spec, which shows that the spec was held. */
+function hasRunSinceChange(view: ClusterView, service: Service): boolean {
+  return listTasks(view, service).some((task) => hasRun(task) && (isLive(task) || endOf(task) > revisedAt(service)));
+}
+
+/** Collects the ids of the migrations that have not succeeded, and that the service's code needs. */
+function listLackedMigrations(view: ClusterView, service: Service): ReadonlySet<string> {
+  if (isPaused(service) || hasCodeBegun(view, service)) return new Set();
+  const lacked = listRequiredMigrations(view, service).filter(
+    (job) => completionOf(view, job) !== 'succeeded' && !runsWithout(job, service.spec),
+  );
+  return new Set(lacked.map(({ id }) => id));
+}
+
+/** Sorts the dependencies that count, and whose changes have not worked, by today's rules. */
+function assessDependencies(
+  { view, now, found }: Search,
+  service: Service,
+  counts: (dependency: Dependency) => boolean,
+): { readonly awaited: readonly string[]; readonly failures: readonly Failure[] } {
+  const causes = new Map<string, string | undefined>();
+  listOpenChanges(view, service, now, ({ service: other }, change) => {
+    causes.set(other.spec.Name, change.state === 'failed' ? change.why : findStoredCause(view, other));
+    return true;
+  });
+  // Today's rules take a dependency's spec for one that may run, so they misjudge a held one.
+  const all = [...listDependencies(view, service).filter(isRun), ...listAwaited(view, service)].filter(counts);
+  const open = all.flatMap(({ service: other, isOptional }) => {
+    const dependency = other.spec.Name;
+    const held = found.get(dependency);
+    const isInterrupted = isStopped(other) && !isStopped(service) && getHold(view, other)?.runs !== undefined;
+    if (held === undefined && !isInterrupted && !causes.has(dependency)) return [];
+    const why = isInterrupted ? 'is stopped' : held ? held.failure && 'was not updated' : causes.get(dependency);
+    return why !== undefined && isOptional ? [] : { dependency, why };
+  });
+  return {
+    awaited: [...new Set(open.map(({ dependency }) => dependency))],
+    failures: open.flatMap(({ dependency, why }) => (why === undefined ? [] : { dependency, why })),
+  };
+}
+
+/** Says that the stack's deploy has failed because of this service, which may be trying again. */
+function findStoredCause(view: ClusterView, { spec }: Service): string | undefined {
+  const history = findHistory([...view.servicesBy('history', spec.Labels[stackLabel] ?? '')]);
+  const { outcome } = findDeploy(history, history?.present) ?? {};
+  return outcome?.state === 'failed' && outcome.services.includes(spec.Name) ? 'has failed' : undefined;
+}
+
+/** Lists the failures that no longer show in the dependencies' own state. */
+function listPastFailures(view: ClusterView, service: Service, hold: Hold | undefined): readonly Failure[] {
+  const changedAt = getChangeTime(service);
+  const required = [...listAwaited(view, service), ...listDependencies(view, service).filter(isRun)]
+    .filter(({ isOptional }) => !isOptional)
+    .map((one) => one.service);
+  // 0.5.0 notes no rollback, not even in a hold that a later leader has stored.
+  const isUndone = (other: Service): boolean =>
+    hold?.undone.includes(other.spec.Name) === true ||
+    (isRolledBack(other) && (revisedAt(other) > changedAt || (sameDeploy(service, other) && isRollback(other))));
+  // 0.6.0 goes on noting them for a stopped service whose update would have begun long ago.
+  const hasWaitedStopped = isStopped(service) && hold?.runs === undefined;
+  const undone = required.filter(
+    (other) => isUndone(other) && !(hasWaitedStopped && hasMovedOn(view, other, changedAt)),
+  );
+  const isStillOff = (name: string): boolean => {
+    const other = view.serviceByName(name);
+    return other === undefined || isOff(other);
+  };
+  return [
+    ...undone.map(({ spec }) => ({ dependency: spec.Name, why: 'was rolled back' })),
+    ...(hold?.turnedOff ?? []).filter(isStillOff).map((dependency) => ({ dependency, why: 'has failed' })),
+  ];
+}
+
+/**
+ * Whether the spec that the dependency had at the time `at` has served, and was then replaced by an
+ * ordinary change. If so, its later rollbacks concern no code that waited for it at that time.
+ */
+function hasMovedOn(view: ClusterView, dependency: Service, at: number): boolean {
+  if (runsOnce(view, dependency)) return false;
+  const revisions = judgeRevisions(view, dependency, dependency.meta.updatedAt);
+  // The history may no longer reach back to that time.
+  const awaited = revisions.findLast(({ since }) => since <= at);
+  const next = revisions.find(({ since }) => since > at);
+  const hasServed = awaited?.trial === undefined && awaited?.isRollback !== true;
+  return hasServed && next !== undefined && (awaited === undefined || next.isRollback !== true);
+}
+
+function findRunningRevision(view: ClusterView, service: Service, hold: Hold | undefined): Revision | undefined {
+  const revisions = revisionsOf(view, service.id);
+  const named = revisions.find(({ number }) => number === hold?.runs);
+  if (named !== undefined) return named;
+  // A release that a stopped service has got without being held has no trial, and has not run.
+  if (hold !== undefined && isStopped(service))
+    return revisions.findLast(({ trial, outcome }) => trial === undefined || outcome === 'paused');
+  // Otherwise the code that ran last may be older than the last migration that has succeeded.
+  if (hold === undefined && !hasSchedule(service.spec.Labels) && !hasRunSinceChange(view, service)) return undefined;
+  return revisions.findLast(({ spec }) => hasRunBefore(view, service, spec.TaskTemplate));
+}

@@ -1,0 +1,89 @@
+/**
+ * A converted hold beside a manager of 0.9.0, which may lead again. It finds the service on the
+ * revision that runs, and passes the waiting write on unread. So the record is provisional, and no
+ * kind of entry, until every manager reads it.
+ */
+
+import { listManagersBehind, waitingUpdatesKind } from '../../../model/kinds.ts';
+import { lookup } from '../../../model/lookup.ts';
+import type { Service } from '../../../model/objects.ts';
+import type { StackHistory } from '../../../model/releases/deploy-record.ts';
+import { findHistory } from '../../../model/releases/deploys.ts';
+import { stackLabel } from '../../../model/services/labels.ts';
+import { isUnreleased } from '../../../model/services/next-spec.ts';
+import type { NextSpec } from '../../../model/services/service.ts';
+import { revisedAt } from '../../../tasks/releases/migration.ts';
+import { CommitLoop, type CommitLoopOptions } from '../../store/commit-loop.ts';
+import type { LeaderLoop, Transaction } from '../../store/port.ts';
+import { writeHistory } from '../../writes/deploys.ts';
+import { omitNext } from '../../writes/service.ts';
+import { getHold, type OldService, omitHold } from './records.ts';
+
+/**
+ * Stores the record. A service without a running revision keeps a hold for 0.9.0, to which its
+ * dependencies look well now that they are on their running revisions.
+ */
+export function storeProvisional(tx: Transaction, service: Service, next: NextSpec): void {
+  const { revision = 1, specVersion } = service;
+  const undone = [...new Set([...next.after.map(({ name }) => name), ...[next.failure?.dependency ?? []].flat()])];
+  const stored: OldService = {
+    ...service,
+    ...(isUnreleased({ next }) && { hold: { revision, specVersion, ignored: [], undone } }),
+    next: { ...next, provisionalSince: tx.now },
+  };
+  tx.update('service', stored);
+}
+
+/**
+ * Settles a provisional write after 0.9.0 has led. It is never made, since it has missed that
+ * leader's rotations and removals. It is dropped if a later command has taken its place.
+ */
+export function settleIgnored(tx: Transaction, { id }: Service): void {
+  const service = lookup(tx, 'service', id);
+  const { next, spec } = service;
+  if (next?.provisionalSince === undefined) return;
+  const stack = spec.Labels[stackLabel] ?? '';
+  const history = findHistory([...tx.servicesBy('history', stack)]);
+  const { step } = next.records;
+  const isPresent = history !== undefined && history.present === step?.Number && history.returningTo === undefined;
+  const isReplaced = isUnreleased(service)
+    ? (getHold(tx, service)?.undone ?? []).length === 0
+    : (history !== undefined && step !== undefined && !isPresent) || revisedAt(service) > next.provisionalSince;
+  const failure = next.failure ?? { text: 'a manager of an earlier version has led meanwhile', at: tx.now };
+  tx.update('service', isReplaced ? omitNext(service) : { ...service, next: { ...next, failure } });
+  if (isPresent) writeHistory(tx, stack, reopen(history));
+}
+
+/** Takes back the outcome `worked`, which 0.9.0 has stored on seeing the old code serve. */
+function reopen(history: StackHistory): StackHistory {
+  const deploys = history.deploys.map((deploy) => {
+    const { outcome, ...open } = deploy;
+    return deploy.number === history.present && outcome?.state === 'worked' ? open : deploy;
+  });
+  return { ...history, deploys };
+}
+
+/** Makes the provisional records final once every manager reads them. That keeps 0.9.0 out. */
+export function confirmWaitingWrites(options: Pick<CommitLoopOptions, 'store' | 'clock' | 'log'>): LeaderLoop {
+  const { view } = options.store;
+  // No record becomes provisional while this manager leads.
+  let left: readonly Service[] = [...view.list('service')];
+  const confirm = (tx: Transaction, { id }: Service): void => {
+    const service = tx.get('service', id);
+    if (service?.next === undefined) return;
+    const { provisionalSince: _, ...next } = service.next;
+    tx.update('service', { ...omitHold(service), next });
+  };
+  const loop: CommitLoop = new CommitLoop({
+    ...options,
+    name: 'converted holds',
+    doing: 'confirming the converted holds',
+    record: (events) => left.length > 0 && events.some(({ table }) => table === 'node'),
+    async run() {
+      left = left.filter(({ id }) => view.get('service', id)?.next?.provisionalSince !== undefined);
+      if (left.length > 0 && listManagersBehind(view, waitingUpdatesKind).length === 0)
+        await loop.work([left], { write: confirm, again: () => {} });
+    },
+  });
+  return loop;
+}
