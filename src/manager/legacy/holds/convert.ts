@@ -18,11 +18,12 @@ import { runsOnce } from '../../../tasks/releases/change.ts';
 import { hasRunBefore, listDependants, revisedAt } from '../../../tasks/releases/migration.ts';
 import { listRotated } from '../../../tasks/releases/rotation.ts';
 import type { Store, Transaction } from '../../store/port.ts';
-import { omitNext } from '../../writes/service.ts';
 import { type HeldCode, listHeldCode } from './find.ts';
 import { settleIgnored, storeProvisional } from './provisional.ts';
 import { isUnprepared, omitHold, runsWithout } from './records.ts';
-import { rewindService } from './rewind.ts';
+import { dropUnmigrated, rewindService } from './rewind.ts';
+
+const waitingPoint = { isChanged: true, isWaiting: true } as const;
 
 export async function convertHolds(store: Store): Promise<void> {
   const { view } = store;
@@ -37,6 +38,7 @@ export async function convertHolds(store: Store): Promise<void> {
   const held = await store.transact((tx) => listHeldCode(tx, tx.now));
   // Dependants come first: if this leader falls midway, each hold that is left still has its cause.
   await store.batch(held.toReversed(), (tx, one) => convertService(tx, one, held));
+  await store.batch([...view.list('service')].filter(({ deployPoints }) => deployPoints !== undefined), dropUnmigrated);
   const ended = [...view.list('service')].filter((service) => 'hold' in service && service.next === undefined);
   await store.batch(ended, (tx, { id }) => tx.update('service', omitHold(lookup(tx, 'service', id))));
 }
@@ -58,7 +60,7 @@ function endCancellation(tx: Transaction, { id }: Service): void {
 
 function convertService(tx: Transaction, code: HeldCode, all: readonly HeldCode[]): void {
   const { runs, failure } = code;
-  const service = omitNext(omitHold(lookup(tx, 'service', code.service.id)));
+  const service = omitHold(lookup(tx, 'service', code.service.id));
   const revision = currentRevision(service);
   const step = findStep(tx, service, runs);
   const describeAwaited = (name: string): NextSpec['after'][number] => ({
@@ -69,6 +71,7 @@ function convertService(tx: Transaction, code: HeldCode, all: readonly HeldCode[
   const commit = findBuild(service, revision)?.commit;
   const next: NextSpec = {
     ...write,
+    ...defined({ askedMode: write?.spec && revision.scaling?.from }),
     records: defined({ by: revision.by, step, ...(write?.spec && { commit, registryAuth: service.registryAuth }) }),
     at: Math.max(revisedAt(service), step === undefined ? 0 : (service.deployed?.At ?? 0)),
     after: code.awaited.map(describeAwaited),
@@ -108,16 +111,15 @@ function findStep(view: ClusterView, service: Service, runs: Revision | undefine
 function noteWaitingStep(service: Service, runs: Revision, step: NumberedStep | undefined): Service {
   const { deployed, deployPoints } = service;
   if (deployed === undefined || step === undefined) return service;
-  const After = { Revision: runs.number, Mode: deployed.After.Mode };
   const Before = deployed.Before && { ...deployed.Before, Revision: Math.min(deployed.Before.Revision, runs.number) };
   const present = findPoint(service, step.Number);
   const points = present && [...(deployPoints ?? []).filter(({ deploy }) => deploy < step.Number), present];
   return {
     ...service,
-    deployed: { ...deployed, ...step, After, ...defined({ Before }) },
+    deployed: { ...deployed, ...step, ...defined({ Before }) },
     ...defined({
       deployPoints: points?.map((one) =>
-        one.revision > runs.number ? { ...one, isChanged: true, isWaiting: true } : one,
+        one.revision > runs.number ? { ...one, ...waitingPoint } : one,
       ),
     }),
   };

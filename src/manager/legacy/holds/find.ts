@@ -16,7 +16,7 @@ import {
   hasBegun,
   listTasks,
   runsOnce,
-  sameDeploy,
+  sameStack,
 } from '../../../tasks/releases/change.ts';
 import {
   type Dependency,
@@ -28,10 +28,11 @@ import {
   listRequiredMigrations,
   putDependenciesFirst,
 } from '../../../tasks/releases/dependencies.ts';
-import { hasRun, hasRunBefore, isRolledBack, revisedAt, sameCode } from '../../../tasks/releases/migration.ts';
+import { hasRun, isCancelled, isRolledBack, revisedAt, sameCode } from '../../../tasks/releases/migration.ts';
 import { listOpenChanges } from '../../../tasks/releases/next.ts';
 import { getTrial, judgeRevisions } from '../../../tasks/releases/trial.ts';
 import { endOf } from '../../../tasks/restarts.ts';
+import { isJob } from '../../../tasks/slot.ts';
 import { isLive } from '../../../tasks/task.ts';
 import { getHold, type Hold, runsWithout } from './records.ts';
 
@@ -61,7 +62,7 @@ interface Search {
 export function listHeldCode(view: ClusterView, now: number): readonly HeldCode[] {
   const search: Search = { view, now, found: new Map() };
   const ordered = [...view.list('service')].filter(
-    ({ spec, next }) => hasDependencies(spec.Labels) && (next === undefined || next.provisionalSince !== undefined),
+    (one) => hasDependencies(one.spec.Labels) && one.next === undefined && !isCancelled(view, one),
   );
   for (const service of putDependenciesFirst(view, ordered)) {
     const held = findHeldCode(search, service);
@@ -90,7 +91,7 @@ function findHeldCode(search: Search, service: Service): HeldCode | undefined {
 /** Whether a leader of 0.5.0 holds the code. It stores no hold, and only begins no update. */
 function hasImpliedHold(view: ClusterView, service: Service): boolean {
   const isUntried = service.updateStatus === undefined && getTrial(service) === undefined && !isRolledBack(service);
-  if (!isUntried || hasSchedule(service.spec.Labels) || hasCodeBegun(view, service)) return false;
+  if (!isUntried || hasSchedule(service.spec.Labels) || (isJob(service) && hasCodeBegun(view, service))) return false;
   return (!isStopped(service) || hasRunSinceChange(view, service)) && bringsNewCode(view, service);
 }
 
@@ -161,10 +162,12 @@ function listPastFailures(view: ClusterView, service: Service, hold: Hold | unde
   const required = [...listAwaited(view, service), ...listDependencies(view, service).filter(isRun)]
     .filter(({ isOptional }) => !isOptional)
     .map((one) => one.service);
+  const isOfDeploy = (other: Service): boolean =>
+    sameStack(service, other) && other.deployed !== undefined && other.deployed.Number === service.deployed?.Number;
   // 0.5.0 notes no rollback, not even in a hold that a later leader has stored.
   const isUndone = (other: Service): boolean =>
     hold?.undone.includes(other.spec.Name) === true ||
-    (isRolledBack(other) && (revisedAt(other) > changedAt || (sameDeploy(service, other) && isRollback(other))));
+    (isRolledBack(other) && (revisedAt(other) > changedAt || (isOfDeploy(other) && isRollback(other))));
   // 0.6.0 goes on noting them for a stopped service whose update would have begun long ago.
   const hasWaitedStopped = isStopped(service) && hold?.runs === undefined;
   const undone = required.filter(
@@ -203,5 +206,7 @@ function findRunningRevision(view: ClusterView, service: Service, hold: Hold | u
     return revisions.findLast(({ trial, outcome }) => trial === undefined || outcome === 'paused');
   // Otherwise the code that ran last may be older than the last migration that has succeeded.
   if (hold === undefined && !hasSchedule(service.spec.Labels) && !hasRunSinceChange(view, service)) return undefined;
-  return revisions.findLast(({ spec }) => hasRunBefore(view, service, spec.TaskTemplate));
+  const ran = listTasks(view, service).filter(hasRun);
+  const last = ran.some(isLive) ? ran.filter(isLive) : ran;
+  return revisions.findLast(({ spec }) => last.some((task) => sameCode(task.spec, spec.TaskTemplate)));
 }

@@ -4,6 +4,8 @@ import { defined, nonEmpty } from '../../../lib/defined.ts';
 import { sameEndpoint } from '../../../model/equal.ts';
 import { lookup } from '../../../model/lookup.ts';
 import type { Revision, Service, Task } from '../../../model/objects.ts';
+import { findHistory, findPoint } from '../../../model/releases/deploys.ts';
+import { findSourceRevision } from '../../../model/releases/rollback.ts';
 import { revisionsOf, withPresentNetworks } from '../../../model/releases/revisions.ts';
 import { hasSchedule } from '../../../model/services/job.ts';
 import { ownLabels, stackLabel } from '../../../model/services/labels.ts';
@@ -11,7 +13,7 @@ import { registryAuthFor } from '../../../model/services/registry-auth.ts';
 import { isStopped } from '../../../model/services/stopped.ts';
 import type { ServiceMode, ServiceSpec } from '../../../model/spec.ts';
 import { hasBegun, listOutdatedTasks, listTasks } from '../../../tasks/releases/change.ts';
-import { sameCode } from '../../../tasks/releases/migration.ts';
+import { hasRunBefore, migrationsOf, sameCode } from '../../../tasks/releases/migration.ts';
 import { isJob } from '../../../tasks/slot.ts';
 import { isOnNode, isWanted } from '../../../tasks/task.ts';
 import type { Transaction } from '../../store/port.ts';
@@ -77,6 +79,10 @@ function renumber(service: Service, number: number): Service {
     ...defined({
       // A held rotation still says that the old password must not come back with a rollback.
       rotations: rest.rotations?.map((one) => ({ ...one, revision: Math.min(one.revision, number + 1) })),
+      deployed: rest.deployed && {
+        ...rest.deployed,
+        After: { ...rest.deployed.After, Revision: cap(rest.deployed.After.Revision) },
+      },
       deployPoints: rest.deployPoints?.map((one) => ({ ...one, revision: cap(one.revision) })),
       keptVolumes: rest.keptVolumes?.map((one) => ({
         ...one,
@@ -113,4 +119,37 @@ function keepStill(tx: Transaction, service: Service, runs: Revision): void {
   const state = runs.isRollback ? 'rollback_paused' : 'paused';
   const message = 'update paused: a later one had to wait';
   tx.update('service', { ...service, updateStatus: { state, message, startedAt: runs.since, pausedAt: runs.since } });
+}
+
+/**
+ * Drops the earlier revisions that were held until a rollback or another deploy replaced them, and
+ * whose deploy lacks a run. A return to one would start code without its migration, since no
+ * rollback waits any more.
+ */
+export function dropUnmigrated(tx: Transaction, { id }: Service): void {
+  const service = lookup(tx, 'service', id);
+  const { deploys = [] } = findHistory([...tx.servicesBy('history', service.spec.Labels[stackLabel] ?? '')]) ?? {};
+  const lacking = deploys.flatMap(({ number, outcome }) => (outcome?.lacksRun ? (findPoint(service, number) ?? []) : []));
+  const revisions = revisionsOf(tx, id);
+  const isUnmigrated = ({ number, spec, trial, outcome }: Revision): boolean =>
+    lacking.some(({ revision }) => revision === number) &&
+    migrationsOf(spec.Labels).length > 0 &&
+    trial !== undefined &&
+    trial.mayHaveWritten !== true &&
+    outcome !== 'paused' &&
+    !hasRunBefore(tx, service, spec.TaskTemplate);
+  const findRunning = (number: number | undefined): Revision | undefined =>
+    revisions.some((one) => one.number === number && isUnmigrated(one))
+      ? revisions.findLast((one) => one.number < (number ?? 0) && !isUnmigrated(one))
+      : undefined;
+  const dropped = revisions.filter(({ number }) => findRunning(number) !== undefined);
+  if (dropped.length === 0) return;
+  for (const one of dropped) tx.remove('revision', one.id);
+  const previous = findRunning(findSourceRevision(revisions, service.spec, service.previousSpec));
+  const deployPoints = service.deployPoints?.map((point) => {
+    const running = findRunning(point.revision);
+    return running === undefined ? point : { ...point, revision: running.number, isWaiting: true as const };
+  });
+  const previousSpec = previous && { ...previous.spec, Mode: service.spec.Mode };
+  tx.update('service', { ...service, ...defined({ deployPoints, previousSpec }) });
 }
