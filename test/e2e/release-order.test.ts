@@ -21,13 +21,6 @@ async function deploy(code = 0): Promise<void> {
   expect(result.code, result.stdout + result.stderr).toBe(code);
 }
 
-/** Runs a command that cannot reach the held services, and has to say so. */
-async function meetHold(line: string): Promise<void> {
-  const { code, stdout, stderr } = await hosts.host(1).cli(line.split(' '));
-  expect(code, stdout + stderr).toBe(1);
-  for (const text of ['shop_api', 'shop_worker', 'tscluster stack rollback shop']) expect(stderr).toContain(text);
-}
-
 /** Returns what the migration and the worker have recorded meanwhile. No row or task may be lost. */
 async function observe(work: () => Promise<unknown>): Promise<readonly string[]> {
   const before = await product.readJournal();
@@ -66,8 +59,8 @@ describe.skipIf(lacksPostgres)('a stack with a database and a migration', () => 
   });
 
   if (isAll)
-    test('starts none of the held code in a restart', async () => {
-      expect(await observe(() => meetHold('stack restart shop'))).toEqual([]);
+    test('restarts the code that runs, and none of the failed releases', async () => {
+      expect(await observe(() => ok('stack restart shop'))).toEqual(workerRestart);
       expect(await askApi()).toBe('v1 welcome');
     });
 
@@ -75,14 +68,13 @@ describe.skipIf(lacksPostgres)('a stack with a database and a migration', () => 
     const file = join(product.dir, 'db_password.txt');
     writeFileSync(file, 'another-password\n');
     const journal = await observe(async () => {
-      await meetHold(`secret update shop_db_password ${file}`);
       await product.query("alter user postgres password 'another-password'");
+      await ok(`secret update shop_db_password ${file}`);
       // `web` has served both releases, so the user has to choose.
       const refused = await hosts.host(1).cli(['stack', 'rollback', 'shop']);
       const [, line] = /as a whole with "tscluster (.*)"/.exec(refused.stderr) ?? expect.fail(refused.stderr);
       const { code, stderr } = await hosts.host(1).cli(line.split(' '));
       expect(code, stderr).toBe(0);
-      expect(stderr).toContain('shop_api keeps the updated content of secret shop_db_password');
     });
     // The old worker could no longer log in to record its end.
     expect(journal).toEqual(['worker started v1']);

@@ -80,10 +80,8 @@ describe.skipIf(!hasPreviousCommit(commitOf['0.6.0']))('a worker that was stoppe
     expect(await readRelease('after_worker')).toBe('2');
   });
 
-  test("stays held if that deploy's migration has failed, and returns by the advised rollback", async () => {
-    const { code, stderr } = await host.cli(['service', 'start', 'failed_worker']);
-    expect([code, stderr]).toEqual([1, expect.stringContaining('tscluster service rollback failed_worker')]);
-    await runToday('service rollback failed_worker');
+  test("starts on the earlier code if that deploy's migration has failed", async () => {
+    await runToday('service start failed_worker');
     expect(await readRelease('failed_worker')).toBe('1');
   });
 });

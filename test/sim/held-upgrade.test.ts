@@ -130,14 +130,14 @@ describe('a release whose migration has failed', () => {
 
   test('keeps the routes and ports that were in force, and the size that runs', async () => {
     const services = describeShop({}, true);
-    Object.assign(services.api, { ports: ['8080:80'], 'x-routes': ['old.example:80'] });
+    Object.assign(services.api, { ports: ['8080:80'], 'x-routes': ['old.test:80,tls=off'] });
     const rig = await openFailed(services, () => {
-      Object.assign(services.api, { ports: ['8081:80'], 'x-routes': ['new.example:80'] });
+      Object.assign(services.api, { ports: ['8081:80'], 'x-routes': ['new.test:80,tls=off'] });
       services.api.deploy.replicas = 3;
     });
     await upgrade(rig);
     const { spec, endpoint } = rig.getService('api');
-    expect([spec.Labels['tscluster.routes'], endpoint.ports[0].PublishedPort]).toEqual(['new.example:80', 8081]);
+    expect([spec.Labels['tscluster.routes'], endpoint.ports[0].PublishedPort]).toEqual([expect.stringMatching(/^new.test/), 8081]);
     expect(rig.listRunning()).toEqual(firstRelease);
     await ok(rig, 'stack rollback shop');
     expect([rig.getService('api').endpoint.ports[0].PublishedPort, rig.listRunning()]).toEqual([8080, firstRelease]);
@@ -274,10 +274,13 @@ describe('beside a manager of 0.9.0', () => {
     expect(rig.store.view.cluster().kinds ?? []).not.toContain(waitingUpdatesKind);
   });
 
-  test('a password of two services that depend on each other can be changed', async () => {
+  test('a rotation is refused whole only if one of its services would wait for another', async () => {
     const rig = await openFailed();
     await upgradeQuietly(rig, storeBesideOldManager);
-    expect(await ok(rig, 'secret update shop_pw -', 'second')).toEqual(['api:1', 'web:1']);
+    const refused = await rig.run('secret update shop_pw -', 'second');
+    expect(refused).toEqual({ code: 1, text: expect.stringContaining('upgrade tscluster on old'), started: [] });
+    await ok(rig, 'service rm shop_web');
+    expect(await ok(rig, 'secret update shop_pw -', 'second')).toEqual(['api:1']);
   });
 
   test.each(['stack rollback shop', 'the old file'])('%s repairs the stack, also under way', async (repair) => {
