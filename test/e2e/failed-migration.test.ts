@@ -65,7 +65,9 @@ function unlock(stack: string, release: number): void {
 async function awaitNodes(): Promise<void> {
   await until('both managers are back', async () => {
     await first.ok(beCalm);
-    return (await nodeTable(first)).every((one) => one.status === 'Ready' && one.manager !== 'Unreachable') || undefined;
+    return (
+      (await nodeTable(first)).every((one) => one.status === 'Ready' && one.manager !== 'Unreachable') || undefined
+    );
   });
 }
 
@@ -84,7 +86,10 @@ async function expectRepairs(release: number, password: string): Promise<void> {
   await ok(first, 'service restart shop_site');
   unlock('shop', release);
   await until('the migration passes', async () => readNotes().includes(`migrated shop ${release}`) || undefined);
-  await until('the leader knows', async () => /shop_migrate.*1\/1 completed/.test(await ok(first, 'service ls')) || undefined);
+  await until(
+    'the leader knows',
+    async () => /shop_migrate.*1\/1 completed/.test(await ok(first, 'service ls')) || undefined,
+  );
   await ok(first, 'service restart shop_site');
   expect(takeStarts()).toEqual(Array(3).fill(`shop 1 ${password}`));
   expect(await ok(first, 'stack history --format {{.Outcome}} shop')).toMatch(/^failed/);

@@ -3,8 +3,8 @@
  * records into those of such a release. `test/e2e/held-upgrade.test.ts` runs the real ones.
  */
 import { describe, expect, test, vi } from 'vitest';
-import { MemoryStore } from '../../src/manager/store/store.ts';
 import type { Transaction } from '../../src/manager/store/port.ts';
+import { MemoryStore } from '../../src/manager/store/store.ts';
 import { keepRevision } from '../../src/manager/writes/revisions.ts';
 import { commonKinds, readableKinds, waitingUpdatesKind } from '../../src/model/kinds.ts';
 import { revisionsOf } from '../../src/model/releases/revisions.ts';
@@ -137,7 +137,10 @@ describe('a release whose migration has failed', () => {
     });
     await upgrade(rig);
     const { spec, endpoint } = rig.getService('api');
-    expect([spec.Labels['tscluster.routes'], endpoint.ports[0].PublishedPort]).toEqual([expect.stringMatching(/^new.test/), 8081]);
+    expect([spec.Labels['tscluster.routes'], endpoint.ports[0].PublishedPort]).toEqual([
+      expect.stringMatching(/^new.test/),
+      8081,
+    ]);
     expect(rig.listRunning()).toEqual(firstRelease);
     await ok(rig, 'stack rollback shop');
     expect([rig.getService('api').endpoint.ports[0].PublishedPort, rig.listRunning()]).toEqual([8080, firstRelease]);
@@ -274,13 +277,10 @@ describe('beside a manager of 0.9.0', () => {
     expect(rig.store.view.cluster().kinds ?? []).not.toContain(waitingUpdatesKind);
   });
 
-  test('a rotation is refused whole only if one of its services would wait for another', async () => {
+  test('a password of two services that depend on each other can be changed', async () => {
     const rig = await openFailed();
     await upgradeQuietly(rig, storeBesideOldManager);
-    const refused = await rig.run('secret update shop_pw -', 'second');
-    expect(refused).toEqual({ code: 1, text: expect.stringContaining('upgrade tscluster on old'), started: [] });
-    await ok(rig, 'service rm shop_web');
-    expect(await ok(rig, 'secret update shop_pw -', 'second')).toEqual(['api:1']);
+    expect(await ok(rig, 'secret update shop_pw -', 'second')).toEqual(['api:1', 'web:1']);
   });
 
   test.each(['stack rollback shop', 'the old file'])('%s repairs the stack, also under way', async (repair) => {

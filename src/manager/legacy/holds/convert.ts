@@ -12,13 +12,14 @@ import { currentRevision, findBuild } from '../../../model/releases/revisions.ts
 import { isSameRelease } from '../../../model/releases/update.ts';
 import { withVersions } from '../../../model/services/file-versions.ts';
 import { stackLabel } from '../../../model/services/labels.ts';
-import type { NextSpec, NumberedStep } from '../../../model/services/service.ts';
+import type { AwaitedChange, NextSpec, NumberedStep } from '../../../model/services/service.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { runsOnce } from '../../../tasks/releases/change.ts';
 import { hasRunBefore, listDependants, revisedAt } from '../../../tasks/releases/migration.ts';
+import { noteChange } from '../../../tasks/releases/next.ts';
 import { listRotated } from '../../../tasks/releases/rotation.ts';
 import type { Store, Transaction } from '../../store/port.ts';
-import { type HeldCode, listHeldCode } from './find.ts';
+import { collectHeldCode, type HeldCode } from './find.ts';
 import { settleIgnored, storeProvisional } from './provisional.ts';
 import { isUnprepared, omitHold, runsWithout } from './records.ts';
 import { dropUnmigrated, rewindService } from './rewind.ts';
@@ -35,10 +36,13 @@ export async function convertHolds(store: Store): Promise<void> {
     [...view.list('service')].filter((job) => isNeededAgain(view, job)),
     endCancellation,
   );
-  const held = await store.transact((tx) => listHeldCode(tx, tx.now));
+  const held = await store.transact((tx) => collectHeldCode(tx, tx.now));
   // Dependants come first: if this leader falls midway, each hold that is left still has its cause.
-  await store.batch(held.toReversed(), (tx, one) => convertService(tx, one, held));
-  await store.batch([...view.list('service')].filter(({ deployPoints }) => deployPoints !== undefined), dropUnmigrated);
+  await store.batch([...held.values()].reverse(), (tx, one) => convertService(tx, one, held));
+  await store.batch(
+    [...view.list('service')].filter(({ deployPoints }) => deployPoints !== undefined),
+    dropUnmigrated,
+  );
   const ended = [...view.list('service')].filter((service) => 'hold' in service && service.next === undefined);
   await store.batch(ended, (tx, { id }) => tx.update('service', omitHold(lookup(tx, 'service', id))));
 }
@@ -58,15 +62,11 @@ function endCancellation(tx: Transaction, { id }: Service): void {
   tx.update('service', job);
 }
 
-function convertService(tx: Transaction, code: HeldCode, all: readonly HeldCode[]): void {
+function convertService(tx: Transaction, code: HeldCode, held: ReadonlyMap<string, HeldCode>): void {
   const { runs, failure } = code;
   const service = omitHold(lookup(tx, 'service', code.service.id));
   const revision = currentRevision(service);
   const step = findStep(tx, service, runs);
-  const describeAwaited = (name: string): NextSpec['after'][number] => ({
-    name,
-    revision: all.find((one) => one.service.spec.Name === name)?.runs?.number ?? tx.serviceByName(name)?.revision ?? 1,
-  });
   const write = runs && describeWrite(tx, service, runs);
   const commit = findBuild(service, revision)?.commit;
   const next: NextSpec = {
@@ -74,7 +74,7 @@ function convertService(tx: Transaction, code: HeldCode, all: readonly HeldCode[
     ...defined({ askedMode: write?.spec && revision.scaling?.from }),
     records: defined({ by: revision.by, step, ...(write?.spec && { commit, registryAuth: service.registryAuth }) }),
     at: Math.max(revisedAt(service), step === undefined ? 0 : (service.deployed?.At ?? 0)),
-    after: code.awaited.map(describeAwaited),
+    after: code.awaited.map((name) => describeAwaited(tx, lookup(tx, 'service', name), held.get(name))),
     ...(failure && {
       failure: {
         text: `service ${failure.dependency} comes first, but ${failure.why}`,
@@ -86,6 +86,12 @@ function convertService(tx: Transaction, code: HeldCode, all: readonly HeldCode[
   if (runs === undefined) tx.update('service', service);
   else rewindService(tx, noteWaitingStep(service, runs, step), runs);
   storeProvisional(tx, lookup(tx, 'service', service.id), next);
+}
+
+/** Describes a dependency as it will be after its own conversion. */
+function describeAwaited(view: ClusterView, dependency: Service, held: HeldCode | undefined): AwaitedChange {
+  const step = held && findStep(view, dependency, held.runs);
+  return { ...noteChange(dependency), ...defined({ revision: held?.runs?.number, deploy: step?.Number }) };
 }
 
 /** Describes what is held: one rotation, which the same command can try again, or else a spec. */
@@ -118,9 +124,7 @@ function noteWaitingStep(service: Service, runs: Revision, step: NumberedStep | 
     ...service,
     deployed: { ...deployed, ...step, ...defined({ Before }) },
     ...defined({
-      deployPoints: points?.map((one) =>
-        one.revision > runs.number ? { ...one, ...waitingPoint } : one,
-      ),
+      deployPoints: points?.map((one) => (one.revision > runs.number ? { ...one, ...waitingPoint } : one)),
     }),
   };
 }

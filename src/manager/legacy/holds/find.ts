@@ -58,8 +58,8 @@ interface Search {
   readonly found: Map<string, HeldCode>;
 }
 
-/** Lists the held code of all services, dependencies first. */
-export function listHeldCode(view: ClusterView, now: number): readonly HeldCode[] {
+/** Collects the held code by the names of its services, dependencies first. */
+export function collectHeldCode(view: ClusterView, now: number): ReadonlyMap<string, HeldCode> {
   const search: Search = { view, now, found: new Map() };
   const ordered = [...view.list('service')].filter(
     (one) => hasDependencies(one.spec.Labels) && one.next === undefined && !isCancelled(view, one),
@@ -68,7 +68,7 @@ export function listHeldCode(view: ClusterView, now: number): readonly HeldCode[
     const held = findHeldCode(search, service);
     if (held !== undefined) search.found.set(service.spec.Name, held);
   }
-  return [...search.found.values()];
+  return search.found;
 }
 
 function findHeldCode(search: Search, service: Service): HeldCode | undefined {
@@ -129,7 +129,7 @@ function assessDependencies(
   counts: (dependency: Dependency) => boolean,
 ): { readonly awaited: readonly string[]; readonly failures: readonly Failure[] } {
   const causes = new Map<string, string | undefined>();
-  listOpenChanges(view, service, now, ({ service: other }, change) => {
+  listOpenChanges(view, service, { spec: service.spec, records: {}, at: now }, ({ service: other }, change) => {
     causes.set(other.spec.Name, change.state === 'failed' ? change.why : findStoredCause(view, other));
     return true;
   });

@@ -5,8 +5,8 @@ import { sameEndpoint } from '../../../model/equal.ts';
 import { lookup } from '../../../model/lookup.ts';
 import type { Revision, Service, Task } from '../../../model/objects.ts';
 import { findHistory, findPoint } from '../../../model/releases/deploys.ts';
-import { findSourceRevision } from '../../../model/releases/rollback.ts';
 import { revisionsOf, withPresentNetworks } from '../../../model/releases/revisions.ts';
+import { findSourceRevision } from '../../../model/releases/rollback.ts';
 import { hasSchedule } from '../../../model/services/job.ts';
 import { ownLabels, stackLabel } from '../../../model/services/labels.ts';
 import { registryAuthFor } from '../../../model/services/registry-auth.ts';
@@ -129,7 +129,9 @@ function keepStill(tx: Transaction, service: Service, runs: Revision): void {
 export function dropUnmigrated(tx: Transaction, { id }: Service): void {
   const service = lookup(tx, 'service', id);
   const { deploys = [] } = findHistory([...tx.servicesBy('history', service.spec.Labels[stackLabel] ?? '')]) ?? {};
-  const lacking = deploys.flatMap(({ number, outcome }) => (outcome?.lacksRun ? (findPoint(service, number) ?? []) : []));
+  const lacking = deploys.flatMap(({ number, outcome }) =>
+    outcome?.lacksRun ? (findPoint(service, number) ?? []) : [],
+  );
   const revisions = revisionsOf(tx, id);
   const isUnmigrated = ({ number, spec, trial, outcome }: Revision): boolean =>
     lacking.some(({ revision }) => revision === number) &&
