@@ -10,14 +10,7 @@ import { stackLabel } from '../../../model/services/labels.ts';
 import { isStopped } from '../../../model/services/stopped.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { completionOf } from '../../../tasks/outcome.ts';
-import {
-  bringsNewCode,
-  getChangeTime,
-  hasBegun,
-  listTasks,
-  runsOnce,
-  sameStack,
-} from '../../../tasks/releases/change.ts';
+import { bringsNewCode, getChangeTime, hasBegun, listTasks, runsOnce } from '../../../tasks/releases/change.ts';
 import {
   type Dependency,
   hasDependencies,
@@ -163,7 +156,9 @@ function listPastFailures(view: ClusterView, service: Service, hold: Hold | unde
     .filter(({ isOptional }) => !isOptional)
     .map((one) => one.service);
   const isOfDeploy = (other: Service): boolean =>
-    sameStack(service, other) && other.deployed !== undefined && other.deployed.Number === service.deployed?.Number;
+    other.spec.Labels[stackLabel] === service.spec.Labels[stackLabel] &&
+    other.deployed !== undefined &&
+    other.deployed.Number === service.deployed?.Number;
   // 0.5.0 notes no rollback, not even in a hold that a later leader has stored.
   const isUndone = (other: Service): boolean =>
     hold?.undone.includes(other.spec.Name) === true ||
