@@ -213,26 +213,30 @@ test('a held rotation stays out, and its command tries it again', async () => {
   expect([rig.listServing('web'), rig.getService('web').next]).toEqual([['web:1 second'], undefined]);
 });
 
-test('a cancelled migration stays cancelled, unless a dependant has got code that needs it', async () => {
-  for (const [kept, started] of [
-    ['api:2', ['api:2']],
-    ['api:1', ['long:2', 'api:2']],
-  ] as const) {
-    const rig = await Rig.open(describeShop({}, true));
-    await ok(rig, 'service stop shop_migrate shop_api');
-    await rig.deploy({ migrate: 'long:2', api: 'api:2' }, '-d');
-    const since = rig.transcript.length;
-    await upgrade(rig, (tx) => {
-      storeHolds(tx);
-      const { jobStatus, specVersion } = tx.serviceByName('shop_migrate');
-      const Kept = [{ Service: 'shop_api', Image: kept, HadOtherImage: true, Settings: {} }];
-      const takenBack = { Run: jobStatus.iteration, Kept };
-      changeService(tx, 'migrate', { takenBack, stopped: undefined, startVersion: specVersion });
-    });
-    await rig.world.pass(60_000);
-    await ok(rig, 'service start shop_api');
-    expect(listStarts(rig, since)).toEqual(started);
-  }
+test('a cancelled migration stays cancelled, and only the code that its record names runs without it', async () => {
+  const services = describeShop({}, true);
+  services.worker = describeServer('worker:1', { depends_on: { migrate: completed } });
+  const rig = await Rig.open(services);
+  await ok(rig, 'stack stop shop');
+  await rig.deploy({ migrate: 'once:2', api: 'api:2', worker: 'worker:2' }, '-d');
+  await upgradeQuietly(rig, (tx) => {
+    storeHolds(tx);
+    const Kept = [{ Service: 'shop_api', Image: 'api:2', HadOtherImage: true, Settings: {} }];
+    changeService(tx, 'migrate', { takenBack: { Run: tx.serviceByName('shop_migrate').jobStatus.iteration, Kept } });
+  });
+  expect(await ok(rig, 'stack start shop')).toEqual(['api:2', 'pg:1', 'web:1', 'worker:1']);
+});
+
+test('a service without replicas, which no hold has kept, gets the code of the last migration', async () => {
+  const services = describeShop({}, true);
+  for (const key of ['changed', 'same'])
+    services[key] = describeServer(`${key}:1`, { depends_on: { migrate: completed }, deploy: { replicas: 0 } });
+  const rig = await openFailed(services, () => void (services.changed.image = 'changed:2'));
+  await upgradeQuietly(rig, (tx) => {
+    storeHolds(tx);
+    changeService(tx, 'changed', { hold: undefined });
+  });
+  expect(await ok(rig, 'service scale shop_changed=1 shop_same=1')).toEqual(['changed:1', 'same:1']);
 });
 
 describe('beside a manager of 0.9.0', () => {
@@ -258,7 +262,7 @@ describe('beside a manager of 0.9.0', () => {
 
   test('a deploy that would wait writes nothing, and one that need not passes', async () => {
     const rig = await Rig.open(describeShop({}, true));
-    rig.world.run(rig.store.transact((tx) => describeManager(tx, commonKinds)));
+    await upgrade(rig, storeBesideOldManager);
     const expectRefusal = async (images: Record<string, string>) => {
       const before = [...rig.store.view.list('service'), ...rig.store.view.list('secret')];
       const { code, text } = await rig.deploy(images);

@@ -6,22 +6,20 @@
 import { defined } from '../../../lib/defined.ts';
 import { lookup } from '../../../model/lookup.ts';
 import type { Revision, Service } from '../../../model/objects.ts';
-import { findCancellation } from '../../../model/releases/cancellation.ts';
-import { findHistory, findPoint } from '../../../model/releases/deploys.ts';
+import { findPoint } from '../../../model/releases/deploys.ts';
 import { currentRevision, findBuild } from '../../../model/releases/revisions.ts';
 import { isSameRelease } from '../../../model/releases/update.ts';
 import { withVersions } from '../../../model/services/file-versions.ts';
-import { stackLabel } from '../../../model/services/labels.ts';
 import type { AwaitedChange, NextSpec, NumberedStep } from '../../../model/services/service.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { runsOnce } from '../../../tasks/releases/change.ts';
-import { hasRunBefore, listDependants, revisedAt } from '../../../tasks/releases/migration.ts';
+import { revisedAt } from '../../../tasks/releases/migration.ts';
 import { noteChange } from '../../../tasks/releases/next.ts';
 import { listRotated } from '../../../tasks/releases/rotation.ts';
 import type { Store, Transaction } from '../../store/port.ts';
 import { collectHeldCode, type HeldCode } from './find.ts';
 import { settleIgnored, storeProvisional } from './provisional.ts';
-import { isUnprepared, omitHold, runsWithout } from './records.ts';
+import { findStackHistory, omitHold } from './records.ts';
 import { dropUnmigrated, rewindService } from './rewind.ts';
 
 const waitingPoint = { isChanged: true, isWaiting: true } as const;
@@ -32,10 +30,6 @@ export async function convertHolds(store: Store): Promise<void> {
     [...view.list('service')].filter(({ next }) => next !== undefined),
     settleIgnored,
   );
-  await store.batch(
-    [...view.list('service')].filter((job) => isNeededAgain(view, job)),
-    endCancellation,
-  );
   const held = await store.transact((tx) => collectHeldCode(tx, tx.now));
   // Dependants come first: if this leader falls midway, each hold that is left still has its cause.
   await store.batch([...held.values()].reverse(), (tx, one) => convertService(tx, one, held));
@@ -45,21 +39,6 @@ export async function convertHolds(store: Store): Promise<void> {
   );
   const ended = [...view.list('service')].filter((service) => 'hold' in service && service.next === undefined);
   await store.batch(ended, (tx, { id }) => tx.update('service', omitHold(lookup(tx, 'service', id))));
-}
-
-/** Whether a cancelled migration runs all the same, since a dependant has got code that needs it. */
-function isNeededAgain(view: ClusterView, job: Service): boolean {
-  const needsRun = (one: Service): boolean =>
-    findCancellation(one) === undefined &&
-    !isUnprepared(job, one.spec) &&
-    !runsWithout(job, one.spec) &&
-    !hasRunBefore(view, one, one.spec.TaskTemplate);
-  return job.next === undefined && findCancellation(job) !== undefined && listDependants(view, job).some(needsRun);
-}
-
-function endCancellation(tx: Transaction, { id }: Service): void {
-  const { takenBack: _, ...job } = lookup(tx, 'service', id);
-  tx.update('service', job);
 }
 
 function convertService(tx: Transaction, code: HeldCode, held: ReadonlyMap<string, HeldCode>): void {
@@ -109,7 +88,7 @@ function findStep(view: ClusterView, service: Service, runs: Revision | undefine
   if (service.deployed === undefined) return undefined;
   const { At: _, After, Before: __, ...step } = service.deployed;
   if (runs !== undefined && After.Revision <= runs.number) return undefined;
-  const { present = 0 } = findHistory([...view.servicesBy('history', service.spec.Labels[stackLabel] ?? '')]) ?? {};
+  const { present = 0 } = findStackHistory(view, service.spec) ?? {};
   return { ...step, Number: Math.max(step.Number, present) };
 }
 

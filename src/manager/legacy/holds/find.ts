@@ -2,12 +2,13 @@
 
 import { defined } from '../../../lib/defined.ts';
 import type { Revision, Service, Task } from '../../../model/objects.ts';
-import { findDeploy, findHistory } from '../../../model/releases/deploys.ts';
+import { findDeploy, listLineage } from '../../../model/releases/deploys.ts';
 import { revisionsOf } from '../../../model/releases/revisions.ts';
-import { isPaused, isRollback } from '../../../model/releases/update.ts';
+import { isPaused } from '../../../model/releases/update.ts';
 import { hasSchedule } from '../../../model/services/job.ts';
 import { stackLabel } from '../../../model/services/labels.ts';
 import { isStopped } from '../../../model/services/stopped.ts';
+import type { TaskSpec } from '../../../model/spec.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { completionOf } from '../../../tasks/outcome.ts';
 import { bringsNewCode, getChangeTime, hasBegun, listTasks, runsOnce } from '../../../tasks/releases/change.ts';
@@ -21,13 +22,15 @@ import {
   listRequiredMigrations,
   putDependenciesFirst,
 } from '../../../tasks/releases/dependencies.ts';
+import { findDeployedRevision } from '../../../tasks/releases/deploy-outcome.ts';
 import { hasRun, isCancelled, isRolledBack, revisedAt, sameCode } from '../../../tasks/releases/migration.ts';
 import { listOpenChanges } from '../../../tasks/releases/next.ts';
+import { sameRelease } from '../../../tasks/releases/rotation.ts';
 import { getTrial, judgeRevisions } from '../../../tasks/releases/trial.ts';
 import { endOf } from '../../../tasks/restarts.ts';
 import { isJob } from '../../../tasks/slot.ts';
 import { isLive } from '../../../tasks/task.ts';
-import { getHold, type Hold, runsWithout } from './records.ts';
+import { findStackHistory, getHold, type Hold, runsWithout } from './records.ts';
 
 export interface HeldCode {
   readonly service: Service;
@@ -109,6 +112,9 @@ function hasRunSinceChange(view: ClusterView, service: Service): boolean {
 /** Collects the ids of the migrations that have not succeeded, and that the service's code needs. */
 function listLackedMigrations(view: ClusterView, service: Service): ReadonlySet<string> {
   if (isPaused(service) || hasCodeBegun(view, service)) return new Set();
+  // A service without replicas has no task to show that its code is older than the migration.
+  const migrated = isIdle(view, service) ? findMigratedCode(view, service) : undefined;
+  if (migrated !== undefined && sameRelease(service, migrated, service.spec.TaskTemplate)) return new Set();
   const lacked = listRequiredMigrations(view, service).filter(
     (job) => completionOf(view, job) !== 'succeeded' && !runsWithout(job, service.spec),
   );
@@ -144,7 +150,7 @@ function assessDependencies(
 
 /** Says that the stack's deploy has failed because of this service, which may be trying again. */
 function findStoredCause(view: ClusterView, { spec }: Service): string | undefined {
-  const history = findHistory([...view.servicesBy('history', spec.Labels[stackLabel] ?? '')]);
+  const history = findStackHistory(view, spec);
   const { outcome } = findDeploy(history, history?.present) ?? {};
   return outcome?.state === 'failed' && outcome.services.includes(spec.Name) ? 'has failed' : undefined;
 }
@@ -155,14 +161,15 @@ function listPastFailures(view: ClusterView, service: Service, hold: Hold | unde
   const required = [...listAwaited(view, service), ...listDependencies(view, service).filter(isRun)]
     .filter(({ isOptional }) => !isOptional)
     .map((one) => one.service);
-  const isOfDeploy = (other: Service): boolean =>
-    other.spec.Labels[stackLabel] === service.spec.Labels[stackLabel] &&
-    other.deployed !== undefined &&
-    other.deployed.Number === service.deployed?.Number;
+  const isRolledBackInDeploy = ({ spec, deployed, revision }: Service): boolean =>
+    spec.Labels[stackLabel] === service.spec.Labels[stackLabel] &&
+    changedAt === service.deployed?.At &&
+    deployed?.Number === service.deployed.Number &&
+    revision !== deployed.After.Revision;
   // 0.5.0 notes no rollback, not even in a hold that a later leader has stored.
   const isUndone = (other: Service): boolean =>
     hold?.undone.includes(other.spec.Name) === true ||
-    (isRolledBack(other) && (revisedAt(other) > changedAt || (isOfDeploy(other) && isRollback(other))));
+    (isRolledBack(other) && (revisedAt(other) > changedAt || isRolledBackInDeploy(other)));
   // 0.6.0 goes on noting them for a stopped service whose update would have begun long ago.
   const hasWaitedStopped = isStopped(service) && hold?.runs === undefined;
   const undone = required.filter(
@@ -199,9 +206,25 @@ function findRunningRevision(view: ClusterView, service: Service, hold: Hold | u
   // A release that a stopped service has got without being held has no trial, and has not run.
   if (hold !== undefined && isStopped(service))
     return revisions.findLast(({ trial, outcome }) => trial === undefined || outcome === 'paused');
+  const migrated = isIdle(view, service) ? findMigratedCode(view, service) : undefined;
+  if (migrated !== undefined)
+    return revisions.findLast(({ spec }) => sameRelease(service, spec.TaskTemplate, migrated));
   // Otherwise the code that ran last may be older than the last migration that has succeeded.
   if (hold === undefined && !hasSchedule(service.spec.Labels) && !hasRunSinceChange(view, service)) return undefined;
   const ran = listTasks(view, service).filter(hasRun);
   const last = ran.some(isLive) ? ran.filter(isLive) : ran;
   return revisions.findLast(({ spec }) => last.some((task) => sameCode(task.spec, spec.TaskTemplate)));
+}
+
+/** Whether the service has no hold, and no task of it runs. */
+function isIdle(view: ClusterView, service: Service): boolean {
+  return getHold(view, service) === undefined && !listTasks(view, service).some((task) => hasRun(task) && isLive(task));
+}
+
+/** Finds the service's code in the last deploy whose migrations have all succeeded. */
+function findMigratedCode(view: ClusterView, service: Service): TaskSpec | undefined {
+  const history = findStackHistory(view, service.spec);
+  const lineage = history === undefined ? [] : listLineage(history, history.present);
+  const deploy = lineage.find(({ outcome }) => outcome !== undefined && outcome.lacksRun !== true);
+  return deploy && findDeployedRevision(view, service, deploy.number)?.spec.TaskTemplate;
 }

@@ -8,7 +8,6 @@ import { listManagersBehind, waitingUpdatesKind } from '../../../model/kinds.ts'
 import { lookup } from '../../../model/lookup.ts';
 import type { Service } from '../../../model/objects.ts';
 import type { StackHistory } from '../../../model/releases/deploy-record.ts';
-import { findHistory } from '../../../model/releases/deploys.ts';
 import { stackLabel } from '../../../model/services/labels.ts';
 import { isUnreleased } from '../../../model/services/next-spec.ts';
 import type { NextSpec } from '../../../model/services/service.ts';
@@ -17,7 +16,7 @@ import { CommitLoop, type CommitLoopOptions } from '../../store/commit-loop.ts';
 import type { LeaderLoop, Transaction } from '../../store/port.ts';
 import { writeHistory } from '../../writes/deploys.ts';
 import { omitNext } from '../../writes/service.ts';
-import { getHold, type OldService, omitHold } from './records.ts';
+import { findStackHistory, getHold, type OldService, omitHold } from './records.ts';
 
 /**
  * Stores the record. A service without a running revision keeps a hold for 0.9.0, to which its
@@ -42,8 +41,7 @@ export function settleIgnored(tx: Transaction, { id }: Service): void {
   const service = lookup(tx, 'service', id);
   const { next, spec } = service;
   if (next?.provisionalSince === undefined) return;
-  const stack = spec.Labels[stackLabel] ?? '';
-  const history = findHistory([...tx.servicesBy('history', stack)]);
+  const history = findStackHistory(tx, spec);
   const { step } = next.records;
   const isPresent = history !== undefined && history.present === step?.Number && history.returningTo === undefined;
   const isReplaced = isUnreleased(service)
@@ -51,7 +49,7 @@ export function settleIgnored(tx: Transaction, { id }: Service): void {
     : (history !== undefined && step !== undefined && !isPresent) || revisedAt(service) > next.provisionalSince;
   const failure = next.failure ?? { text: 'a manager of an earlier version has led meanwhile', at: tx.now };
   tx.update('service', isReplaced ? omitNext(service) : { ...service, next: { ...next, failure } });
-  if (isPresent) writeHistory(tx, stack, reopen(history));
+  if (isPresent) writeHistory(tx, spec.Labels[stackLabel] ?? '', reopen(history));
 }
 
 /** Takes back the outcome `worked`, which 0.9.0 has stored on seeing the old code serve. */

@@ -5,6 +5,9 @@
 
 import type { Cancellation, Service, Task } from '../../../model/objects.ts';
 import { findCancellation, readSettings } from '../../../model/releases/cancellation.ts';
+import type { StackHistory } from '../../../model/releases/deploy-record.ts';
+import { findHistory } from '../../../model/releases/deploys.ts';
+import { stackLabel } from '../../../model/services/labels.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { hasBegun, listTasks } from '../../../tasks/releases/change.ts';
@@ -39,11 +42,9 @@ interface KeptCode {
   readonly Settings: Readonly<Record<string, string>>;
 }
 
-export interface OldCancellation extends Cancellation {
+interface OldCancellation extends Cancellation {
   /** The code that may run without the migration. */
   readonly Kept?: readonly KeptCode[];
-  /** The code that would need the migration, and stays held instead. */
-  readonly Unprepared?: readonly KeptCode[];
 }
 
 /** Returns the service's hold, which lasts until the update or the first task of its code begins. */
@@ -74,8 +75,6 @@ export function runsWithout(job: Service, { Name, TaskTemplate: { ContainerSpec 
   );
 }
 
-/** Whether the migration `job` was cancelled although a dependant with this spec would need it. */
-export function isUnprepared(job: Service, { Name, TaskTemplate: { ContainerSpec } }: ServiceSpec): boolean {
-  const { Unprepared = [] }: Partial<OldCancellation> = findCancellation(job) ?? {};
-  return Unprepared.some(({ Service, Image }) => Service === Name && Image === ContainerSpec.Image);
+export function findStackHistory(view: ClusterView, { Labels }: ServiceSpec): StackHistory | undefined {
+  return findHistory([...view.servicesBy('history', Labels[stackLabel] ?? '')]);
 }

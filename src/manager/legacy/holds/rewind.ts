@@ -4,7 +4,7 @@ import { defined, nonEmpty } from '../../../lib/defined.ts';
 import { sameEndpoint } from '../../../model/equal.ts';
 import { lookup } from '../../../model/lookup.ts';
 import type { Revision, Service, Task } from '../../../model/objects.ts';
-import { findHistory, findPoint } from '../../../model/releases/deploys.ts';
+import { findPoint } from '../../../model/releases/deploys.ts';
 import { revisionsOf, withPresentNetworks } from '../../../model/releases/revisions.ts';
 import { findSourceRevision } from '../../../model/releases/rollback.ts';
 import { hasSchedule } from '../../../model/services/job.ts';
@@ -18,6 +18,7 @@ import { isJob } from '../../../tasks/slot.ts';
 import { isOnNode, isWanted } from '../../../tasks/task.ts';
 import type { Transaction } from '../../store/port.ts';
 import { cancelJob } from '../../writes/cancellation.ts';
+import { findStackHistory } from './records.ts';
 
 /** Makes `runs` the service's present revision, and drops the later ones with their tasks. */
 export function rewindService(tx: Transaction, service: Service, runs: Revision): void {
@@ -128,7 +129,7 @@ function keepStill(tx: Transaction, service: Service, runs: Revision): void {
  */
 export function dropUnmigrated(tx: Transaction, { id }: Service): void {
   const service = lookup(tx, 'service', id);
-  const { deploys = [] } = findHistory([...tx.servicesBy('history', service.spec.Labels[stackLabel] ?? '')]) ?? {};
+  const { deploys = [] } = findStackHistory(tx, service.spec) ?? {};
   const lacking = deploys.flatMap(({ number, outcome }) =>
     outcome?.lacksRun ? (findPoint(service, number) ?? []) : [],
   );
