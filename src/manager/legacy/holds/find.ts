@@ -171,7 +171,7 @@ function listPastFailures(view: ClusterView, service: Service, hold: Hold | unde
     hold?.undone.includes(other.spec.Name) === true ||
     (isRolledBack(other) && (revisedAt(other) > changedAt || isRolledBackInDeploy(other)));
   // 0.6.0 goes on noting them for a stopped service whose update would have begun long ago.
-  const hasWaitedStopped = isStopped(service) && hold?.runs === undefined;
+  const hasWaitedStopped = isStopped(service) && hold !== undefined && hold.runs === undefined;
   const undone = required.filter(
     (other) => isUndone(other) && !(hasWaitedStopped && hasMovedOn(view, other, changedAt)),
   );
