@@ -123,7 +123,11 @@ async function move(client: Client, volume: string, node: string): Promise<Actio
 async function findReturn(client: Client, service: ApiService, { kind, value }: Request): Promise<Return | undefined> {
   if (kind !== 'rollback' && kind !== 'revision') return undefined;
   const history = await client.services.history(service.ID);
-  if (kind === 'rollback') return chooseRollback(history, service);
+  if (kind === 'rollback') {
+    const chosen = chooseRollback(history, service);
+    if (chosen !== undefined) return chosen;
+    throw invalid(`Service ${service.Spec.Name} has no change to undo. Its tab "Revisions" lists all changes.`);
+  }
   const found = history.find(({ Revision }) => Revision === Number(value));
   if (found === undefined) throw invalid(`Service ${service.Spec.Name} keeps no revision ${Number(value)}.`);
   return { revision: found.Revision, spec: { ...found.Spec, Mode: service.Spec.Mode } };
@@ -148,7 +152,7 @@ async function serviceAction(client: Client, request: Request): Promise<Action> 
   };
   const { effects, warnings } = describeUpdate(Forecast, { ...update, networks: await networkNames(client) });
   return {
-    effects: back === undefined ? effects : [`Returns to revision ${back.revision}.`, ...effects],
+    effects: back === undefined ? effects : [back.effect ?? `Returns to revision ${back.revision}.`, ...effects],
     warnings: [...warnings, ...notices, ...(Warnings ?? [])],
     async apply() {
       // The version also grows with the progress of an update, so the specs are compared.

@@ -91,6 +91,8 @@ export interface ServiceDetails {
   /** The ids of all tasks that have the current spec, including those that have ended. */
   readonly currentTaskIds: readonly string[];
   readonly definition: readonly FieldChange[];
+  /** The button "Roll back" would do something. */
+  readonly canRollBack: boolean;
   /** Newest first. `since`: ms since the epoch. */
   readonly revisions: readonly {
     readonly number: number;

@@ -1,7 +1,5 @@
 /** Chooses the revision that the button "Roll back" returns to. Pure. */
 
-import { invalid } from '../lib/errors.ts';
-import { sameTaskSpec } from '../model/equal.ts';
 import type { ApiRevision, ApiService } from '../model/messages/api-types.ts';
 import { findPrevious, followSkip } from '../model/releases/rollback.ts';
 import { describeSkip, isSameRelease } from '../model/releases/update.ts';
@@ -14,35 +12,35 @@ export interface Return {
   /** A plain `service rollback` goes there. Otherwise it takes `--to`. */
   readonly isPrevious?: true;
   readonly notice?: string;
+  /** What the rollback does, if it leads to no earlier revision. */
+  readonly effect?: string;
 }
 
 /**
- * Chooses the last revision with other containers, or else the last with other settings. Docker's
- * previous spec will not always do, since a scaling or a restart replaces it. `history` comes
- * newest first. Errors: `invalid`.
+ * Chooses the revision before the last change. Docker's previous spec will not always do, since a
+ * scaling or a restart replaces it. `history` comes newest first. Undefined: there is nothing to
+ * undo.
  */
-export function chooseRollback(history: readonly ApiRevision[], service: ApiService): Return {
-  const { Spec, PreviousSpec } = service;
-  const earlier = history.slice(1).filter((one) => !isSameRelease(one.Spec, Spec));
-  const withOtherContainers = earlier.filter((one) => !hasSameContainers(one.Spec, Spec));
-  const candidates = withOtherContainers.length > 0 ? withOtherContainers : earlier;
-  const previous = findPrevious(history, service);
-  if (PreviousSpec !== undefined && previous !== undefined && previous === candidates[0]) {
-    const { Revision, SkipsTo } = previous;
-    if (SkipsTo === undefined) return { revision: Revision, spec: PreviousSpec, isPrevious: true };
-    return {
-      revision: SkipsTo,
-      spec: { ...followSkip(history, previous).Spec, Mode: PreviousSpec.Mode },
-      isPrevious: true,
-      notice: `${Spec.Name} ${describeSkip({ over: [Revision], to: SkipsTo })}.`,
-    };
+export function chooseRollback(history: readonly ApiRevision[], service: ApiService): Return | undefined {
+  const { Spec, PreviousSpec, TsCluster } = service;
+  const [present, ...earlier] = history;
+  if (present === undefined) return undefined;
+  if (TsCluster?.QueuedSpec !== undefined)
+    return { revision: present.Revision, spec: Spec, effect: 'Cancels the update that has not been made.' };
+  const last = earlier.find((one) => !isSameRelease(one.Spec, present.Spec));
+  if (last === undefined) return undefined;
+  const target = followSkip(history, last);
+  // The last change may be the rollback of a revision that has never served.
+  if (isSameRelease(target.Spec, present.Spec)) return undefined;
+  const { Revision: revision } = target;
+  const notice = target !== last && {
+    notice: `${Spec.Name} ${describeSkip({ over: [last.Revision], to: revision })}.`,
+  };
+  if (PreviousSpec !== undefined && findPrevious(history, service) === last) {
+    const spec = target === last ? PreviousSpec : { ...target.Spec, Mode: PreviousSpec.Mode };
+    return { revision, spec, isPrevious: true, ...notice };
   }
-  const served = candidates.find(({ SkipsTo }) => SkipsTo === undefined);
-  if (served === undefined)
-    throw invalid(`Service ${Spec.Name} has no earlier release to return to. Its tab "Revisions" lists all changes.`);
-  return { revision: served.Revision, spec: { ...served.Spec, Mode: Spec.Mode } };
-}
-
-function hasSameContainers({ TaskTemplate: one }: ServiceSpec, { TaskTemplate: other }: ServiceSpec): boolean {
-  return sameTaskSpec({ ...one, ForceUpdate: 0 }, { ...other, ForceUpdate: 0 });
+  // `--to` gives the revision as it was.
+  const { Spec: named } = earlier.find(({ Revision }) => Revision === revision) ?? target;
+  return { revision, spec: { ...named, Mode: Spec.Mode }, ...notice };
 }

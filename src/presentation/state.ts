@@ -47,7 +47,6 @@ export interface ServiceRow {
   readonly done: number;
   /** Such as `*:8080->80/tcp`. */
   readonly ports: readonly string[];
-  readonly canRollBack: boolean;
   readonly stopped?: true;
   /** The service is a migration whose release was rolled back. */
   readonly isCancelled?: true;

@@ -159,14 +159,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     });
   });
 
-  test("a stack's page names the command that undoes a deploy", async () => {
-    await visit(page, 'shop');
-    await sees(region(page, 'Undo the last deploy'), 'tscluster stack rollback shop');
-    await screenshot(page, 'stack');
-    await visit(page, 'shop_web');
-  });
-
-  test("a stack's page shows its history, and follows a rollback", async () => {
+  test("a stack's page shows its history, and offers a rollback while that would do something", async () => {
     const deploy = (image: string) =>
       host.ok(
         ['stack', 'deploy', '--resolve-image', 'never', '-c', '-', 'blog'],
@@ -174,9 +167,14 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
       );
     for (const image of ['nginx:1.27', 'nginx:1.28']) await deploy(image);
     await visit(page, 'blog');
-    await sees(region(page, 'History'), /2\s*current, runs\s*worked.*1\s*rollback target\s*worked/s);
+    await sees(region(page, 'History'), /2\s*runs\s*worked.*1\s*rollback target\s*worked/s);
+    await sees(region(page, 'Roll back to deploy 1'), 'tscluster stack rollback blog');
+    await screenshot(page, 'stack');
     await ok('stack rollback -d blog');
-    await sees(region(page, 'History'), /2\s*worked.*1\s*current, runs\s*worked/s);
+    await sees(region(page, 'History'), /2\s*worked.*1\s*runs\s*worked/s);
+    expect(await page.getByText('tscluster stack rollback').count()).toBe(0);
+    await ok('service update -d --no-resolve-image --image nginx:1.29 blog_web');
+    await sees(region(page, 'History'), /-\s*runs\s*changed blog_web\s*\(by hand\)/);
     await ok('stack rm blog');
     await visit(page, 'shop_web');
   });

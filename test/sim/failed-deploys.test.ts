@@ -72,12 +72,30 @@ test('a failed migration takes back the services, and its earlier version does n
   }
 });
 
-test('an earlier deploy stays, also if this run tries it again', async () => {
+test.each([
+  ['repeats', {}],
+  ['follows', { worker: 'v2' }],
+])('a run that %s a failed deploy goes back to what served before', async (how, more) => {
   const { fail, images } = await withShop({ web: {}, api: {}, worker: {} });
   await fail({ web: 'v2', api: 'bad' }, '--wait');
-  expect(await fail({ web: 'v2', api: 'bad' })).toContain(command);
-  await fail({ web: 'v2', api: 'bad', worker: 'v2' });
-  expect(images()).toBe('v2 bad v1');
+  await fail({ web: 'v2', api: 'bad', ...more });
+  // What the first of two deploys has brought into use stays.
+  expect(images()).toBe(how === 'repeats' ? 'v1 v1 v1' : 'v2 v1 v1');
+});
+
+test('a repeated deploy that has changed a database still takes nothing back', async () => {
+  const db = { image: 'postgres:17.1', volumes: ['data:/var/lib/postgresql/data'] };
+  const { fail, images } = await withShop({ web: {}, api: {}, db });
+  for (let run = 0; run < 2; run++)
+    expect(await fail({ web: 'v2', api: 'bad', db: 'postgres:17.2' })).toContain('this deploy has changed shop_db');
+  expect(images()).toBe('v2 bad postgres:17.2');
+});
+
+test('a new limit of a database keeps nothing from going back', async () => {
+  const db = { image: 'postgres:17', volumes: ['data:/var/lib/postgresql/data'] };
+  const { fail, images, service } = await withShop({ web: {}, api: {}, db });
+  await fail({ web: 'v2', api: 'bad', db: { deploy: { ...quick, resources: { limits: { memory: '1g' } } } } });
+  expect([images(), service('db').spec.TaskTemplate.Resources?.Limits]).toEqual(['v1 v1 postgres:17', undefined]);
 });
 
 test('a time-out takes nothing back', async () => {

@@ -48,6 +48,8 @@ async function sayWhereTo(ctx: Context, before: ApiService, options: RollbackOpt
   const { ID, Spec } = before;
   const [now, ...earlier] = await (await ctx.client()).services.history(ID);
   if (now === undefined || earlier[0] === undefined) return;
+  // The rollback may only have dropped a waiting write, which the leader's warning says.
+  if (before.TsCluster?.QueuedAt !== undefined && Date.parse(now.Since) <= Date.parse(before.UpdatedAt)) return;
   const number = to ?? earlier.find((one) => isScaled(one.Spec, now.Spec))?.Revision;
   const where = number === earlier[0].Revision ? 'its size before it was scaled' : `revision ${number}`;
   // If the rollback skips a revision, the leader's warning says where it goes.

@@ -4,8 +4,22 @@ import type { DeployOutcome, SecretChange } from '../releases/deploy-record.ts';
 import type { FileVersion } from '../services/service.ts';
 import type { ServiceSpec } from '../spec.ts';
 
+export interface ApiRunning {
+  /** The running tasks have its code: all of them, or a part. */
+  readonly Runs?: 'all' | 'part';
+  /** With `part`: the services of those tasks. */
+  readonly RunsIn?: readonly string[];
+}
+
+/** The changes by hand or by another client that the next deploy will record. */
+export interface ApiChangeByHand extends ApiRunning {
+  /** The time of the last of them. */
+  readonly At: string;
+  readonly Services: readonly string[];
+}
+
 /** One deploy of a stack. The history lists the newest first. */
-export interface ApiDeploy {
+export interface ApiDeploy extends ApiRunning {
   readonly Number: number;
   readonly At: string;
   readonly By?: string;
@@ -33,10 +47,12 @@ export interface ApiDeploy {
   readonly IsInPart?: true;
   /** It was made or returned to last. */
   readonly IsPresent?: true;
-  /** The running tasks have its code: all of them, or a part. */
-  readonly Runs?: 'all' | 'part';
+  /** Only with `IsPresent`. */
+  readonly ChangedSince?: ApiChangeByHand;
   /** A rollback that names no deploy goes here. */
   readonly IsWayBack?: true;
+  /** With `IsWayBack`: that rollback would change something, and would not ask for a choice. */
+  readonly IsOffered?: true;
   /** A rollback that names no deploy passes over it. */
   readonly IsPassed?: true;
 }
@@ -56,8 +72,10 @@ export interface ApiStackReturn {
   readonly Removed: readonly string[];
   /** Each secret would return from `After` to `Before`. */
   readonly RouteSecrets: readonly SecretChange[];
-  /** One of the deploy's migrations or one-time jobs has not succeeded. */
-  readonly LacksRun?: true;
+  /** The return would change nothing. */
+  readonly IsIdle?: true;
+  /** Why the leader will refuse the return. */
+  readonly Refusal?: string;
   /** The last deploy that has worked among those that this one followed. */
   readonly Further?: number;
 }
@@ -75,6 +93,8 @@ export interface ApiServiceReturn {
   readonly Undone?: ServiceSpec;
   /** The deploy had the service, but that revision is gone. */
   readonly IsForgotten?: true;
+  /** The deploy's write to it was never made, so it gets what it had before that deploy. */
+  readonly IsUnwritten?: true;
   /** It is a migration or a one-time job, and keeps its spec. */
   readonly IsOneTime?: true;
   /** No deploy has recorded its present spec. */
@@ -97,7 +117,7 @@ export interface RollbackTarget {
   readonly to?: number;
   /** With `to`: the service returns to its spec and size before this, its last deploy. */
   readonly deploy?: number;
-  /** With `to`, which is then ignored: a job keeps its spec and does not run. */
+  /** With `to`, which is then ignored: the spec stays, a waiting write goes, and a job ends. */
   readonly takeBack?: boolean;
   /** The deploy to which the service's stack is returning. */
   readonly toDeploy?: number;

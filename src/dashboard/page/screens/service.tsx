@@ -48,7 +48,7 @@ export function ServiceScreen({ state, service, tab: asked }: Props & { tab: str
         )}
         <Action kind="image" target={service} field={{ label: 'Image', value: image }} />
         {!stopped && <Action kind={mode === 'job' ? 'run' : 'restart'} target={service} />}
-        {service.canRollBack && <Action kind="rollback" target={service} />}
+        {data?.canRollBack && <Action kind="rollback" target={service} />}
         <Action kind={stopped ? 'start' : 'stop'} target={service} />
       </Header>
       <Facts

@@ -4,13 +4,23 @@ import { defined } from '../../../lib/defined.ts';
 import { ClusterError, invalid, toClusterError } from '../../../lib/errors.ts';
 import { lookup } from '../../../model/lookup.ts';
 import type { Service } from '../../../model/objects.ts';
-import { findHistory } from '../../../model/releases/deploys.ts';
-import { modeBefore, revisionsOf, withPresentNetworks } from '../../../model/releases/revisions.ts';
-import { describeSkip, isScaled, manualRollbackMessage, rolledBack } from '../../../model/releases/update.ts';
+import { findHistory, findPoint } from '../../../model/releases/deploys.ts';
+import { currentRevision, modeBefore, revisionsOf, withPresentNetworks } from '../../../model/releases/revisions.ts';
+import {
+  describeSkip,
+  isPaused,
+  isSameRelease,
+  isScaled,
+  manualRollbackMessage,
+  rolledBack,
+} from '../../../model/releases/update.ts';
+import { listVersions, withVersions } from '../../../model/services/file-versions.ts';
 import { stackLabel } from '../../../model/services/labels.ts';
+import { isUnreleased } from '../../../model/services/next-spec.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { chooseRollbackOrder } from '../../../scheduler/index.ts';
-import { revisedAt } from '../../../tasks/releases/migration.ts';
+import { runsOnce } from '../../../tasks/releases/change.ts';
+import { isMigration } from '../../../tasks/releases/migration.ts';
 import { findReturn } from '../../../tasks/releases/stack-return.ts';
 import { describeFailed, describeKept, findWayBack, type WayBack } from '../../../tasks/releases/way-back.ts';
 import type { Store, Transaction } from '../../store/port.ts';
@@ -29,9 +39,10 @@ import { updateWarnings } from './warnings.ts';
 export const rollbackService: Handler<'service.rollback'> = async ({ store }, request) => {
   if (request.takeBack === true) {
     return store.transact((tx) => {
-      const job = lookup(tx, 'service', request.id);
-      checkVersion(job, request.version);
-      cancelJob(tx, job);
+      const service = lookup(tx, 'service', request.id);
+      checkVersion(service, request.version);
+      if (service.next?.spec !== undefined) tx.update('service', omitNext(service));
+      if (runsOnce(tx, service) || isMigration(tx, service)) cancelJob(tx, lookup(tx, 'service', service.id));
       return { warnings: [] };
     });
   }
@@ -60,6 +71,7 @@ function rollBack(
     readonly version: number;
     readonly registryAuth?: string;
     readonly by?: string;
+    readonly to?: number;
     readonly deploy?: number;
     readonly toDeploy?: number;
   },
@@ -68,13 +80,11 @@ function rollBack(
   const auth = givenAuth(request.registryAuth);
   const isOfStack = (request.deploy ?? request.toDeploy) !== undefined;
   return store.transact((tx) => {
+    const asked = lookup(tx, 'service', request.id);
+    checkVersion(asked, request.version);
+    const dropped = isOfStack ? [] : dropWrite(tx, asked);
+    if (dropped.length > 0 && endsWithDrop(tx, asked, request.to)) return { warnings: dropped };
     const service = lookup(tx, 'service', request.id);
-    checkVersion(service, request.version);
-    if (!isOfStack && service.next?.spec !== undefined) {
-      cancelMigrations(tx, service);
-      tx.update('service', omitNext(service));
-      if (service.next.at >= revisedAt(service)) return { warnings: [] };
-    }
     const way = choose(tx, service);
     const { spec: earlier, to, skip } = way;
     const spec = restored(tx, service, earlier, isOfStack);
@@ -89,7 +99,7 @@ function rollBack(
       ...defined({ to, order, skip }),
     } as const;
     const draft = recorded(
-      rolledBack(service.next?.spec ? omitNext(service) : service, rollback, tx.now),
+      rolledBack(isWaitOver(tx, service, to) ? omitNext(service) : service, rollback, tx.now),
       service,
       { by: request.by },
       tx.now,
@@ -103,12 +113,44 @@ function rollBack(
     if (!isOfStack) own.push(...warnOfExposures(store.view, tx, service.id));
     return {
       warnings: [
+        ...dropped,
         ...own,
         ...updateWarnings(tx, spec, service.spec, request.toDeploy !== undefined),
         ...listVolumeWarnings(tx, spec, service.spec),
       ],
     };
   });
+}
+
+/** Drops the write that waits beside the service or has failed, if there is one, and says so. */
+function dropWrite(tx: Transaction, service: Service): string[] {
+  if (service.next === undefined || isUnreleased(service)) return [];
+  cancelMigrations(tx, service);
+  tx.update('service', omitNext(service));
+  return [`the update that ${service.spec.Name} has not made is cancelled`];
+}
+
+/**
+ * Whether the dropped write was the change to undo. It was not if the service's own update has
+ * paused, or if more than scaling, restarts and rotations have changed the service since.
+ */
+function endsWithDrop(tx: Transaction, service: Service, to: number | undefined): boolean {
+  if (to !== undefined) return to === (service.revision ?? 1);
+  if (isPaused(service)) return service.previousSpec === undefined;
+  const revisions = [...revisionsOf(tx, service.id), currentRevision(service)];
+  const { spec } = revisions.findLast(({ since }) => since <= (service.next?.at ?? 0)) ?? revisions[0] ?? service;
+  return isSameRelease(withVersions(spec, listVersions(service.spec.TaskTemplate)), service.spec);
+}
+
+/**
+ * Whether the return to revision `to` ends what the service waits for. A service that may not start
+ * before its migrations goes on waiting, unless it gets the spec of a deploy that has worked.
+ */
+function isWaitOver(tx: Transaction, service: Service, to: number | undefined): boolean {
+  if (!isUnreleased(service)) return service.next?.spec !== undefined;
+  const { deploys = [] } = findHistory([...tx.servicesBy('history', service.spec.Labels[stackLabel] ?? '')]) ?? {};
+  const worked = deploys.filter(({ outcome }) => outcome?.state === 'worked');
+  return to !== undefined && worked.some(({ number }) => findPoint(service, number)?.revision === to);
 }
 
 function restored(tx: Transaction, { id, spec }: Service, earlier: ServiceSpec, isStep: boolean): ServiceSpec {
