@@ -269,16 +269,24 @@ describe('beside a manager of 0.9.0', () => {
       expect([code, text]).toEqual([1, expect.stringMatching(/would have to wait .* upgrade tscluster on old,/)]);
       expect([...rig.store.view.list('service'), ...rig.store.view.list('secret')]).toEqual(before);
     };
-    await expectRefusal(secondRelease);
-    await expectRefusal({ migrate: 'once:1' });
+    const unchanged = { db: 'pg:1', migrate: 'once:1', api: 'api:1', web: 'web:1' };
+    // A job runs again with each deploy, so the second and the third would wait too.
+    for (const images of [secondRelease, { api: 'api:2' }, { db: 'pg:2' }])
+      await expectRefusal({ ...unchanged, ...images });
     rig.services.added = describeServer('added:2', { depends_on: { migrate: completed } });
-    await expectRefusal({ migrate: 'once:2', api: 'api:1', web: 'web:1' });
+    await expectRefusal({ ...unchanged, migrate: 'once:2' });
     delete rig.services.added;
-    expect(await rig.deploy({ api: 'api:1' })).toMatchObject({ code: 0, started: ['once:2'] });
-    expect(await rig.deploy({ api: 'api:2' })).toMatchObject({ code: 0, started: ['api:2'] });
+    expect(await rig.deploy({ web: 'web:2' })).toMatchObject({ code: 0, started: ['once:2', 'web:2'] });
     await ok(rig, 'stack restart shop');
-    await ok(rig, 'stack rollback shop');
+    expect(await ok(rig, 'stack rollback shop')).toEqual(['web:1']);
     expect(rig.store.view.cluster().kinds ?? []).not.toContain(waitingUpdatesKind);
+  });
+
+  test('a rollback passes although its services depend on each other', async () => {
+    const rig = await Rig.open(describeShop({}, true));
+    expect(await rig.deploy(secondRelease)).toMatchObject({ code: 0 });
+    await upgrade(rig, storeBesideOldManager);
+    expect(await ok(rig, 'stack rollback shop')).toEqual(['api:1', 'web:1']);
   });
 
   test('a password of two services that depend on each other can be changed', async () => {
