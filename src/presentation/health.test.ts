@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { countStackTasks, health, nodeStatus, serviceStatus, taskStatus } from './health.ts';
+import { countStackTasks, health, nodeStatus, serviceStatus, stackStatus, taskStatus } from './health.ts';
 import { emptyState } from './state.ts';
 
 test.each([
@@ -44,4 +44,22 @@ test('not all is well while a service runs without its data', () => {
 
 test('a command that keeps exiting with 0 is not starting', () => {
   expect(serviceStatus(advised('keeps-ending', 0))).toEqual({ level: 'idle', text: 'Keeps ending' });
+});
+
+const site = { name: 'web', mode: 'replicated', running: 1, done: 1, desired: 1, problems: [] };
+
+test.each([
+  ['a migration', { isMigration: true }, 'Migration failed'],
+  ['a job', { mode: 'job' }, 'Job failed'],
+  ['another service', {}, 'Partly down'],
+])('the status of a stack whose site runs while %s has failed', (_, kind, text) => {
+  const failed = { ...site, running: 0, done: 0, problems: [{ code: 'given-up', level: 'critical' }], ...kind };
+  expect(stackStatus([site, failed])).toEqual({ level: 'critical', text });
+});
+
+test('a service whose update waits says for what', () => {
+  const waiting = { ...site, next: { message: 'service migrate has to complete first', hasFailed: false } };
+  expect(serviceStatus(waiting)).toEqual({ level: 'busy', text: 'Waiting' });
+  const state = { ...emptyState, loaded: true, services: new Map([['web', waiting]]) };
+  expect(health(state).text).toBe('Service web waits: service migrate has to complete first.');
 });

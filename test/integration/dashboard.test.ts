@@ -527,7 +527,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     });
   });
 
-  test('a service behind a failed migration shows the image that runs, and a restart says that it waits', async () => {
+  test('a service behind a failed migration shows the image that runs and the dropped one, and can restart', async () => {
     const deploy = (tag: number, code: number) => {
       const migrate = { image: `wiki:${tag}`, command: ['sh', '-c', `exit ${code}`], restart: 'no' };
       const depends_on = { migrate: { condition: 'service_completed_successfully' } };
@@ -539,11 +539,13 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await deploy(2, 1);
     await visit(page, 'wiki_web');
     await sees(page.getByRole('status'), 'Migration failed');
-    expect(await page.locator('.facts').innerText()).toMatch(/\bImage\s+wiki:1\s+New image\s+wiki:2/);
+    expect(await page.locator('.facts').innerText()).toMatch(/\bImage\s+wiki:1\s+Dropped image\s+wiki:2/);
     await click(page, 'button', 'Restart');
-    for (const text of ['Replaces no task yet', 'but has failed']) await sees(dialog(), text);
-    await screenshot(page, 'held');
+    await sees(dialog(), 'Replaces 1 task');
+    await screenshot(page, 'dropped');
     await click(dialog(), 'button', 'Cancel');
+    await click(page.locator('.facts'), 'link', 'wiki');
+    await sees(page.getByRole('heading', { level: 1 }).locator('..'), 'Migration failed');
     await ok('stack rm wiki');
     await visit(page, 'notes');
   });

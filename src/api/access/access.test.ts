@@ -91,7 +91,11 @@ describe('rights', () => {
     expect((await world.ask(reader, 'GET /tscluster/images')).text).toMatch(/^(?!.*hunter2).*app:1/);
   });
 
-  test('read-only access changes nothing and sees no secret on any route; full access sees the join tokens', async () => {
+  test.each([
+    ['', undefined],
+    [' of a write that waits', {}],
+    [' of a write that was dropped', { failure: { text: 'it has failed', at: 1 } }],
+  ])('read-only access changes nothing and sees no secret%s on any route', async (_, waiting) => {
     world = await World.make();
     world.api.node.images = { list: async () => [] };
     const ids = await fill(world);
@@ -99,6 +103,11 @@ describe('rights', () => {
     const [reader, writer] = [await world.give('reader', true), await world.give('writer', false)];
     const { store } = world.api.node;
     await store.transact((tx) => tx.create('certificate', { id: 'root', issued: createInternalRoot(tx.now) }));
+    await store.transact((tx) => {
+      const service = tx.serviceByName('thing');
+      const next = { spec: service.spec, records: { registryAuth }, at: 1, after: [], ...waiting };
+      if (waiting !== undefined) tx.update('service', { ...service, next });
+    });
     const before = store.view.version;
     const hidden = ['worker-0', 'manager-0', secretText, Buffer.from(secretText).toString('base64'), 'PRIVATE KEY'];
     for (const [route, right] of Object.entries(rights)) {

@@ -50,7 +50,12 @@ class Stage {
     const info = { ...new FakeNode().info(), nodeId: name, hostname: name };
     const { backend } = process.manager;
     // These managers have no disk for images, so nobody has pushed one.
-    const manager = Object.create(backend, { images: { value: { list: async () => [] } } });
+    const manager = new Proxy(backend, {
+      get(_, key) {
+        const value = key === 'images' ? { list: async () => [] } : backend[key];
+        return typeof value === 'function' ? value.bind(backend) : value;
+      },
+    });
     const node = { manager: () => manager, info: () => info };
     const app = createApi({ node, clock: process.clock, log: silentLog, version: '0.0.0' });
     app.server.on('request', ({ url }) => void (stage.#looks += Number(url.includes('_up-to-date'))));
