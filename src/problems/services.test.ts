@@ -90,6 +90,8 @@ test('a service that has never run is down while its migration is, and not while
   const TaskTemplate = nginx({ RestartPolicy: { Condition: 'none' } });
   await world.spec('migrate', { TaskTemplate, Mode: { ReplicatedJob: {} } });
   await world.spec('web', { Labels: { 'tscluster.depends-on': 'migrate=service_completed_successfully' } });
+  const next = { records: {}, at: world.clock.time, after: [{ name: 'migrate', revision: 1 }] };
+  await world.store.transact((tx) => tx.update('service', { ...tx.serviceByName('web'), next }));
   await world.advance(3_600_000);
   expect(codes(world)).toEqual([]);
   await world.node('n1', { state: 'down' });
@@ -100,7 +102,7 @@ test('a service that has never run is down while its migration is, and not while
   expect(own.text).toMatch(/allows no other task, .*: tscluster node rm n1$/);
 });
 
-test('a task that waits for a migration is not said to be restarted', async () => {
+test('a released task is restarted while a later migration runs', async () => {
   const world = await worldOf(1);
   const migrate = (Image: string) => ({ TaskTemplate: nginx({}, Image), Mode: { ReplicatedJob: {} } });
   await world.spec('migrate', migrate('migrate:1'));
@@ -111,7 +113,7 @@ test('a task that waits for a migration is not said to be restarted', async () =
   await world.spec('migrate', migrate('migrate:2'));
   await world.report(world.tasks('web')[0].id, TaskState.rejected);
   await world.advance(60_000);
-  expect([world.tasks('web').at(-1).status.err, codes(world)]).toEqual(['service migrate has to complete first', []]);
+  expect([world.tasks('web').at(-1).status.err, codes(world)]).toEqual(['', ['critical restarting']]);
 });
 
 test('a site that keeps ending with 0 at once is down also while it runs, and one that renews itself is not', async () => {

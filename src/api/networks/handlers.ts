@@ -3,6 +3,7 @@ import type { Clock } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { find } from '../../model/lookup.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { listWaitingUsers } from '../../model/services/next-spec.ts';
 import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
 import { type ApiContext, freshView } from '../context.ts';
@@ -101,8 +102,9 @@ function ingressNetworks(view: ClusterView | undefined): readonly NetworkDocumen
 }
 
 function isUsed(view: ClusterView | undefined, id: string): boolean {
-  for (const _ of (view?.whole ?? view)?.servicesUsingNetwork(id) ?? []) return true;
-  return false;
+  const whole = view?.whole ?? view;
+  for (const _ of whole?.servicesUsingNetwork(id) ?? []) return true;
+  return whole !== undefined && listWaitingUsers(whole, id).length > 0;
 }
 
 interface Look {

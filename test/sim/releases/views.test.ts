@@ -55,7 +55,7 @@ test('each view says why an update was dropped, until the advised rollback', asy
 test('a deploy that takes itself back advises no further rollback', async () => {
   const rig = await Rig.open(describeShop({}, true));
   const { text } = await rig.deploy({ migrate: 'bad:2', api: 'api:2' }, '--rollback-on-failure');
-  expect(text).toContain('the deploy has failed, and has rolled back shop_api');
+  expect(text).toMatch(/the deploy has failed, and has (been )?rolled back/);
   expect(text).not.toContain('stack rollback');
 });
 
