@@ -37,7 +37,7 @@ export function* findDroppedWrite({ view, now, service }: ServiceFacts): Iterabl
   } else if (migrationsOf(spec.Labels).includes(dependency)) {
     const error = findFailedRun(view, [dependency])?.status.err;
     const text = `${found.text}${error ? `: ${error}` : ''}${again}`;
-    const remedy = [...offerCommand(view, dependency, 'logs'), ...back];
+    const remedy = [...offerCommand(view, dependency, error === undefined ? 'explain' : 'logs'), ...back];
     yield { ...found, code: 'migration-failed', text, remedy, cause: dependency };
   } else {
     const remedy = [...offerCommand(view, dependency, 'explain'), ...back];

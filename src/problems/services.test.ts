@@ -85,22 +85,28 @@ test('a migration with a port, and a site without replicas, are not down', async
   expect(codes(world)).toEqual([]);
 });
 
-test('a service that has never run is down while its migration is, and not while that runs', async () => {
-  const world = await worldOf(1);
-  const TaskTemplate = nginx({ RestartPolicy: { Condition: 'none' } });
-  await world.spec('migrate', { TaskTemplate, Mode: { ReplicatedJob: {} } });
-  await world.spec('web', { Labels: { 'tscluster.depends-on': 'migrate=service_completed_successfully' } });
-  const next = { records: {}, at: world.clock.time, after: [{ name: 'migrate', revision: 1 }] };
-  await world.store.transact((tx) => tx.update('service', { ...tx.serviceByName('web'), next }));
-  await world.advance(3_600_000);
-  expect(codes(world)).toEqual([]);
-  await world.node('n1', { state: 'down' });
-  expect(problems(world)).toMatchObject([
-    { code: 'not-starting', level: 'critical', remedy: [{ run: 'tscluster service explain migrate' }] },
-  ]);
-  const [own] = serviceProblems(world.store.view, world.clock.time)(world.get('migrate'));
-  expect(own.text).toMatch(/allows no other task, .*: tscluster node rm n1$/);
-});
+test.each([
+  [60_000, 'not-starting'],
+  [3_600_000, 'migration-failed'],
+])(
+  'a service that has never run is down once its migration is, and not while that runs for %i ms',
+  async (runMs, code) => {
+    const world = await worldOf(1);
+    const TaskTemplate = nginx({ RestartPolicy: { Condition: 'none' } });
+    await world.spec('migrate', { TaskTemplate, Mode: { ReplicatedJob: {} } });
+    await world.spec('web', { Labels: { 'tscluster.depends-on': 'migrate=service_completed_successfully' } });
+    const next = { records: {}, at: world.clock.time, after: [{ name: 'migrate', revision: 1 }] };
+    await world.store.transact((tx) => tx.update('service', { ...tx.serviceByName('web'), next }));
+    await world.advance(runMs);
+    expect(codes(world)).toEqual([]);
+    await world.node('n1', { state: 'down' });
+    expect(problems(world)).toMatchObject([
+      { code, level: 'critical', remedy: [{ run: 'tscluster service explain migrate' }] },
+    ]);
+    const [own] = serviceProblems(world.store.view, world.clock.time)(world.get('migrate'));
+    expect(own.text).toMatch(/allows no other task, .*: tscluster node rm n1$/);
+  },
+);
 
 test('a released task is restarted while a later migration runs', async () => {
   const world = await worldOf(1);

@@ -9,7 +9,8 @@ const inspect = async (headers = {}) => (await api.send({ method: 'GET', url: '/
 const post = ({ Version, Spec }, changes = {}) =>
   api.post(`/services/web/update?version=${Version.Index}`, { ...Spec, ...changes });
 const countUpToDate = async (headers = {}) =>
-  (await api.send({ method: 'GET', url: `/tasks?filters=${filters({ '_up-to-date': ['true'] })}`, headers })).body.length;
+  (await api.send({ method: 'GET', url: `/tasks?filters=${filters({ '_up-to-date': ['true'] })}`, headers })).body
+    .length;
 
 async function queue(container = {}, task = {}): Promise<void> {
   const TaskTemplate = { ContainerSpec: { Image: 'nginx:2', ...container }, ...task };
@@ -31,7 +32,9 @@ test('our client and others get their own answers, also from the cache', async (
   await queue();
   const ours = { [readsQueueHeader]: '1' };
   const listImages = async (headers = {}) =>
-    (await api.send({ method: 'GET', url: '/services', headers })).body.map(({ Spec }) => Spec.TaskTemplate.ContainerSpec.Image);
+    (await api.send({ method: 'GET', url: '/services', headers })).body.map(
+      ({ Spec }) => Spec.TaskTemplate.ContainerSpec.Image,
+    );
   expect([await listImages(ours), await countUpToDate(ours)]).toEqual([['nginx:latest', 'nginx:latest'], 1]);
   expect([await listImages(), await countUpToDate()]).toEqual([['nginx:2', 'nginx:latest'], 0]);
   expect((await inspect()).UpdateStatus).toMatchObject({

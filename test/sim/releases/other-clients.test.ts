@@ -14,7 +14,7 @@ import { execute } from '../../e2e/hosts.ts';
 import { hasPreviousCommit, lastRelease, previousProgram } from '../../e2e/previous-version.ts';
 import { dockerClients } from '../../support/docker-client.ts';
 import { isAll } from '../../support/tier.ts';
-import { describeServer, nameImage, Rig } from './rig.ts';
+import { completed, describeServer, healthy, nameImage, Rig } from './rig.ts';
 
 /** More looks than a client needs to watch the old tasks for their monitor period of a second. */
 const looksMin = 10;
@@ -92,10 +92,10 @@ class Stage {
     return ending;
   }
 
-  deploy(services: object, meanwhile?: () => unknown): Promise<Ending> {
+  deploy(services: object, meanwhile?: () => unknown, flag = '--detach=false'): Promise<Ending> {
     const file = join(this.#dir, 'shop.yml');
     writeFileSync(file, JSON.stringify({ version: '3.8', services }));
-    return this.run(`stack deploy --detach=false --resolve-image never -c ${file} shop`, meanwhile);
+    return this.run(`stack deploy ${flag} --resolve-image never -c ${file} shop`, meanwhile);
   }
 
   /** Starts the migration `gate:2` with our own client. */
@@ -108,7 +108,9 @@ class Stage {
     const { world } = this.rig;
     const listGates = () =>
       world.agents.flatMap(({ executor, programs }) =>
-        executor.running().flatMap((id) => (/^gate:/.test(nameImage(programs.starts.get(id).task.spec)) ? { executor, id } : [])),
+        executor
+          .running()
+          .flatMap((id) => (/^gate:/.test(nameImage(programs.starts.get(id).task.spec)) ? { executor, id } : [])),
       );
     await world.until(() => (listGates().length > 0 ? undefined : 'the gate runs'), 60_000);
     for (const { executor, id } of listGates()) executor.exit(id, code);
@@ -152,9 +154,10 @@ describe.for(clients)('$name', ({ name, isThere, find }) => {
 
   withClient.each(outcomes)('waits for a new service whose migration %s', async (_, code) => {
     const stage = await Stage.open(await find());
-    await stage.migrate();
     const { migrate, api } = describeStack('gate:2', 'api:1');
-    const ending = await stage.deploy({ migrate, api, worker: { ...api, image: 'worker:1' } }, () => stage.endGate(code));
+    const ending = await stage.deploy({ migrate, api, worker: { ...api, image: 'worker:1' } }, () =>
+      stage.endGate(code),
+    );
     expect(ending, ending.text).toMatchObject({ code, running: code === 0 ? ['api:1', 'worker:1'] : ['api:1'] });
   });
 
@@ -188,7 +191,8 @@ describe.for(clients)('$name', ({ name, isThere, find }) => {
     for (const flags of ['--image api:2', '--replicas 2', '--force', '--env-add A=1'])
       expect(await stage.run(`${update} -d ${flags} shop_api`)).toMatchObject({ code: 0 });
     await rig.world.pass(10_000);
-    const describeTasks = () => rig.listSpecs('api').map((spec) => `${nameImage(spec)} ${spec.ContainerSpec.Env ?? ''}`);
+    const describeTasks = () =>
+      rig.listSpecs('api').map((spec) => `${nameImage(spec)} ${spec.ContainerSpec.Env ?? ''}`);
     expect([describeTasks(), rig.listSpecs('api')[0].ForceUpdate]).toEqual([['api:1 ', 'api:1 '], 1]);
     await stage.endGate(0);
     await rig.world.pass(20_000);
@@ -203,5 +207,23 @@ describe.for(clients)('$name', ({ name, isThere, find }) => {
     const ending = await stage.run(`${update} --image once:2 shop_seed`, () => stage.endGate(0));
     expect(ending.code, ending.text).toBe(0);
     expect(stage.rig.transcript.join('\n')).toContain('seed starts once:2');
+  });
+});
+
+test.skipIf(!hasPreviousCommit(lastRelease)).each([
+  ['--wait', ...outcomes[0]],
+  ['--wait', ...outcomes[1]],
+  ['--rollback-on-failure', ...outcomes[1]],
+])("the last release's deploy %s waits for a chain of depends_on whose migration %s", async (flag, _, code) => {
+  const describeChain = (image: string, tag: number) => ({
+    migrate: { image, restart: 'no', deploy: { update_config: { monitor: '1s' } } },
+    api: describeServer(`api:${tag}`, { depends_on: { migrate: completed } }),
+    worker: describeServer(`worker:${tag}`, { depends_on: { api: healthy } }),
+  });
+  const stage = await Stage.open(await clients.at(-1).find(), describeChain('once:1', 1));
+  const ending = await stage.deploy(describeChain('gate:2', 2), () => stage.endGate(code), flag);
+  expect(ending, ending.text).toMatchObject({
+    code,
+    running: code === 0 ? ['api:2', 'worker:2'] : ['api:1', 'worker:1'],
   });
 });

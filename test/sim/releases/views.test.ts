@@ -29,7 +29,9 @@ test('each view says what waits, and for what', async () => {
     expect(await show(line), line).toContain(`shop_api waits: ${reason}\n`);
   expect(await show('service history shop_api')).toMatch(/\n- .* api:2 .* waiting +image: api:1 -> api:2\n1 .* \* /);
   expect(await show('service history --format {{.Revision}} shop_api')).toBe('1\n');
-  expect(await show('service inspect --pretty shop_api')).toMatch(/State:\s+waiting\n.*\n Image:\s+api:2\n.*complete first/);
+  expect(await show('service inspect --pretty shop_api')).toMatch(
+    /State:\s+waiting\n.*\n Image:\s+api:2\n.*complete first/,
+  );
   expect(await show('service explain shop_api')).toContain(`Its next update waits: ${reason}`);
   expect(rig.listRunning('api')).toEqual(['api:1']);
 });
