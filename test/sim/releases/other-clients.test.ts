@@ -46,6 +46,8 @@ class Stage {
 
   static async open(program: readonly string[], services: object = describeStack('once:1', 'api:1')): Promise<Stage> {
     const stage = new Stage(await Rig.open(services), program);
+    // A migration of the last half minute would count as part of Docker's next deploy.
+    await stage.rig.world.pass(31_000);
     const { name, process } = stage.rig.world.leader();
     const info = { ...new FakeNode().info(), nodeId: name, hostname: name };
     const { backend } = process.manager;

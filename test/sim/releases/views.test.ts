@@ -56,8 +56,8 @@ test('each view says why an update was dropped, until the advised rollback', asy
 
 test('a deploy that takes itself back advises no further rollback', async () => {
   const rig = await Rig.open(describeShop({}, true));
-  const { text } = await rig.deploy({ migrate: 'bad:2', api: 'api:2' }, '--rollback-on-failure');
-  expect(text).toMatch(/the deploy has failed, and has (been )?rolled back/);
+  const { code, text } = await rig.deploy({ migrate: 'bad:2', api: 'api:2' }, '--rollback-on-failure');
+  expect([code, rig.getService('api').next, rig.listAdvised()]).toEqual([1, undefined, []]);
   expect(text).not.toContain('stack rollback');
 });
 
