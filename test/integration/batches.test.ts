@@ -301,3 +301,11 @@ test('at ten times the services, each command on a stack reads at most twelve ti
     expect.soft(reads.count / usual, name).toBeLessThanOrEqual(12);
   }
 });
+
+test('a deploy cannot give a service a replaced secret, although other services still need that version', async () => {
+  const { call, rotate, describeService, stepOf } = await openStack(2, 80);
+  await rotate('secret', 'second');
+  await expect(call('service.create', { spec: describeService(2), step: stepOf(2, 0) })).rejects.toThrow(
+    'secret pw got new content meanwhile',
+  );
+});

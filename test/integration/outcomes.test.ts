@@ -1,7 +1,7 @@
 /** What commands that wait come to, with real managers and the runtime of `tscluster dev`. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
-import type { ApiService } from '../../src/client/index.ts';
+import { type ApiService, createClient } from '../../src/client/index.ts';
 import { realClock } from '../../src/lib/real.ts';
 import { beCalm, leaderOf } from '../e2e/cluster.ts';
 import { type DevHost, DevHosts } from '../e2e/dev.ts';
@@ -23,6 +23,7 @@ const deploy = (stack: string, services: object) =>
   run(`stack deploy --detach=false --prune -c - ${stack}`, JSON.stringify({ services }));
 const quick = { monitor: '200ms' };
 const good = { image: 'x:1', deploy: { update_config: quick, rollback_config: quick } };
+const describeThree = (image: string) => ({ a: { ...good, image }, b: { ...good, image }, c: { ...good, image } });
 const crash = ['sh', '-c', 'echo FATAL; exit 3'];
 const failure = (pattern: RegExp) => ({ code: 1, stderr: expect.stringMatching(pattern) });
 const passes = async (result: ReturnType<typeof run>) => expect((await result).code, (await result).stderr).toBe(0);
@@ -147,6 +148,33 @@ describe.concurrent('outcomes', () => {
     await exists('twice_a');
     await passes(deploy('twice', { a: good }));
     expect(await first).toMatchObject(failure(/another change has replaced this one/));
+  });
+
+  test.for([
+    ['a rollback', 'undone', () => run('stack rollback undone'), 'x:1'],
+    ['another deploy', 'crossed', () => deploy('crossed', describeThree('x:3')), 'x:3'],
+  ] as const)('a deploy that %s has overtaken stops at its next write', async ([later, stack, overtake, image], { expect }) => {
+    await passes(deploy(stack, describeThree('x:1')));
+    let writes = 0;
+    const overtaken = await runCommand(['stack', 'deploy', '-c', '-', stack], {
+      env: { TSCLUSTER_HOST: `unix://${host.socket}` },
+      clock: realClock,
+      stdin: JSON.stringify({ services: { ...describeThree('x:2'), added: { ...good, depends_on: ['a', 'b', 'c'] } } }),
+      createClient: async (endpoint) => {
+        const client = createClient(endpoint);
+        for (const verb of ['create', 'update'] as const) {
+          const write = client.services[verb].bind(client.services);
+          client.services[verb] = async (...args) => {
+            if (++writes === (later === 'a rollback' ? 2 : 4)) await passes(overtake());
+            return write(...args);
+          };
+        }
+        return client;
+      },
+    });
+    expect(overtaken).toMatchObject(failure(new RegExp(`${later} of stack ${stack} has begun.*\nThis deploy stops here`)));
+    const images = await run(`stack services --format {{.Image}} ${stack}`);
+    expect(images.stdout.match(/x:\d/g)).toEqual([image, image, image]);
   });
 
   test('a bad release that swaps routes rolls back to what was before it', async ({ expect }) => {

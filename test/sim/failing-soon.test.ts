@@ -1,8 +1,9 @@
-/** Which failures of a new service end a wait early, and which keep it. */
+/** Which failures of a new service or release end a wait early, and which keep it. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { ClusterError } from '../../src/lib/errors.ts';
 import * as verdicts from '../../src/tasks/releases/start-verdict.ts';
 import { MemoryExecutor } from '../../src/worker/executor/memory.ts';
+import { isAll } from '../support/tier.ts';
 import { describeServer, healthy, Rig } from './releases/rig.ts';
 
 afterEach(() => void vi.restoreAllMocks());
@@ -182,3 +183,93 @@ test('a timeout that follows a rejected task does not deny that failure', async 
   const { text } = await deploy(rig, '--rollback-on-failure --timeout 45s');
   expect(text).toMatch(/rejected.*\nNot rolling back: the wait has ended while the cluster keeps trying/s);
 });
+
+const crashing = 'its tasks have kept crashing for 2 minutes';
+
+test('a new service that keeps crashing fails after two minutes, and at once in a second run', async () => {
+  const rig = await open();
+  await rig.run('update --task-history-limit 0');
+  rig.services.api = describeNew('bad:1');
+  const { code, text, seconds } = await deploy(rig);
+  expect([code, text, seconds > 120 && seconds < 130]).toEqual([1, expect.stringContaining(crashing), true]);
+  expect(await rig.read('stack history shop')).toContain(crashing);
+  const again = await deploy(rig);
+  expect([again.code, again.seconds < 10], again.text).toEqual([1, true]);
+});
+
+test('a new service that crashes until the database of its deploy works, after 150 s, deploys', async () => {
+  const rig = await Rig.open({ web: describeNew('web:1') }, 0, 1, { commandMaxMs: 300_000 });
+  startSlowly(rig, 'pg:1', { afterMs: 150_000, isChecked: true });
+  rig.refuse('api:1', 'api');
+  rig.world.clock.timer(152_000, () => rig.refused.clear());
+  Object.assign(rig.services, { api: describeNew('api:1'), db: describeNew('pg:1') });
+  const { code, text } = await deploy(rig, '--rollback-on-failure');
+  expect([code, rig.listRunning('api')], text).toEqual([0, ['api:1']]);
+});
+
+if (isAll) {
+  test('service create fails for a program that keeps crashing', async () => {
+    const rig = await open();
+    const { code, text } = await rig.run('service create --no-resolve-image --name api bad:1');
+    expect([code, text]).toEqual([1, expect.stringContaining(`Error: ${crashing}`)]);
+  });
+
+  test.each([
+    ['sets its own deadline', { 'x-progress-deadline': '10m' }, '--wait'],
+    ['is awaited under --timeout', {}, '--wait --timeout 15m'],
+  ])('a new service that %s may crash for longer', async (_, more, flags) => {
+    const rig = await open();
+    rig.refuse('api:1', 'api');
+    rig.world.clock.timer(130_000, () => rig.refused.clear());
+    rig.services.api = describeNew('api:1', more);
+    expect(await deploy(rig, flags)).toMatchObject({ code: 0 });
+  });
+}
+
+/** Lets the programs of an image listen only on a port for admins at first. */
+function startSlowly({ world }: Rig, image: string, { afterMs, isChecked }): void {
+  const { clock } = world;
+  const isSlow = ({ spec }) => spec.ContainerSpec.Image === image;
+  for (const { programs, executor } of world.agents) {
+    const [started, controller] = [programs.started.bind(programs), executor.controller.bind(executor)];
+    programs.listListeners = async () => [{ address: '0.0.0.0', port: 9090 }];
+    programs.started = (task) => {
+      started(task);
+      if (isSlow(task)) programs.starts.get(task.id).listensAt += afterMs;
+    };
+    executor.controller = (task, dependencies) => {
+      const real = controller(task, dependencies);
+      const turnHealthy = () => new Promise((resolve) => clock.timer(afterMs, resolve));
+      return isChecked && isSlow(task) ? { ...real, start: (signal) => real.start(signal).then(turnHealthy) } : real;
+    };
+  }
+}
+
+const describeSite = (image: string, more = {}) => describeNew(image, { 'x-routes': ['a.test:80,tls=off'], ...more });
+
+test('a release that listens on another port than its route fails after a minute, and the old one serves on', async () => {
+  const rig = await Rig.open({ web: describeSite('web:1') });
+  for (const { programs } of rig.world.agents) programs.showsListeners = true;
+  rig.services.web = describeSite('web:on-3000');
+  const { code, text, seconds } = await deploy(rig);
+  expect([code, seconds > 60 && seconds < 80], text).toEqual([1, true]);
+  expect(await rig.read('stack history shop')).toMatch(/failed.*after 60 s.*listens on 0\.0\.0\.0:3000/);
+  expect(rig.listRunning('web')).toContain('web:1');
+});
+
+test('a release that listens on a port for admins for 80 s deploys, if its health check is still starting', async () => {
+  const rig = await Rig.open({ web: describeSite('web:1') });
+  startSlowly(rig, 'web:2', { afterMs: 80_000, isChecked: true });
+  const { code, text } = await rig.deploy({ web: 'web:2' });
+  expect([code, rig.listRunning('web')], text).toEqual([0, ['web:2']]);
+});
+
+if (isAll)
+  test('without a health check, such a release needs its own deadline, but its restart does not', async () => {
+    const rig = await Rig.open({ web: describeSite('web:1') });
+    startSlowly(rig, 'web:2', { afterMs: 80_000, isChecked: false });
+    rig.services.web = describeSite('web:2', { 'x-progress-deadline': '5m' });
+    expect(await deploy(rig)).toMatchObject({ code: 0 });
+    await rig.update('web', '--label-rm tscluster.progress-deadline');
+    expect(await rig.run('service restart shop_web')).toMatchObject({ code: 0 });
+  });

@@ -48,7 +48,7 @@ export function defineUpdate(command: Command, ctx: Context, kind: FileKind): vo
         ({ Spec: spec }) => (usesVersion(spec, updated.ID) || updated.Services.includes(spec.Name)) && !isJobSpec(spec),
       );
       const stalled = users.filter((one) => isStalled(one) && !updated.Services.includes(one.Spec.Name));
-      // A hold ends by itself unless a dependency has failed.
+      // A wait ends by itself unless a dependency has failed.
       const stuck = stalled.filter(({ ServiceStatus }) => ServiceStatus?.Held?.HasFailed !== false);
       printWarnings(ctx, { Warnings: stuck.map(describeStall) });
       const unconcerned = await listUnconcerned(client, stalled, { Kind: kind, Name: Spec.Name, ID: updated.ID });
@@ -66,11 +66,11 @@ function describeStall(service: ApiService): string {
   if (service.UpdateStatus?.State === 'paused')
     return `${head} update stays paused. To resume it, run "tscluster service update ${Name}"`;
   const held = service.ServiceStatus?.Held;
-  return held === undefined ? `${head} rollback stays paused` : `${head} update stays held: ${held.Message}`;
+  return held === undefined ? `${head} rollback stays paused` : `${head} tasks do not start: ${held.Message}`;
 }
 
 /**
- * Lists the services whose paused or held update has nothing to do with this version: they had it
+ * Lists the services whose paused or waiting update has nothing to do with this version: they had it
  * before, and no task has another. Their failure must not fail the command, since a pipeline that
  * writes its secrets first would never get to the deploy that mends them.
  */

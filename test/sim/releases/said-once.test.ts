@@ -34,20 +34,18 @@ test('a new service that keeps crashing, and a rollback that fails, give their c
     expect([code, count(text, 'non-zero exit')], text).toEqual([1, 1]);
 });
 
-test('a held deploy and a held start advise the rollback once, in their last line', async () => {
+test('a deploy whose migration fails advises the rollback once, in its last line', async () => {
   const rig = await Rig.open(describeShop());
-  const deployed = await rig.deploy({ migrate: 'bad:2', api: 'api:2' });
-  await rig.run('stack stop shop');
-  await rig.run('service start shop_db');
-  for (const { text } of [deployed, await rig.run('service start shop_api')])
-    expect([count(text, 'stack rollback'), count(lastLines(text, 1)[0], 'stack rollback')], text).toEqual([1, 1]);
+  const { text } = await rig.deploy({ migrate: 'bad:2', api: 'api:2' });
+  expect([count(text, 'stack rollback'), count(lastLines(text, 1)[0], 'stack rollback')], text).toEqual([1, 1]);
+  expect(lastLines(text, 1)[0]).toContain('The update of shop_api was dropped');
 });
 
 test('a repeated rotation shows no crash of the one before, and is not called code', async () => {
   const rig = await Rig.open(describeShop());
   rig.refuse('second', 'api');
   const failed = await rig.run('secret update shop_pw -', 'second');
-  expect(failed.text).toContain('The update of shop_web stays held');
+  expect(failed.text).toContain('The update of shop_web was dropped');
   rig.refused.clear();
   const { code, text } = await rig.run('secret update shop_pw -', 'second');
   expect([code, text]).toEqual([0, expect.not.stringMatching(/non-zero exit|code of/)]);

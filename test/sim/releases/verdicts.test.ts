@@ -1,8 +1,9 @@
 /** The exit code of a deploy and its entry in the history come from one verdict of the leader. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { RoutesClient } from '../../../src/client/routes.ts';
+import { ServicesClient } from '../../../src/client/services.ts';
 import { MemoryExecutor } from '../../../src/worker/executor/memory.ts';
-import { completed, describeServer, Rig } from './rig.ts';
+import { completed, describeServer, describeShop, healthy, Rig } from './rig.ts';
 
 const describeNew = (image: string, more = {}) => describeServer(image, { 'x-progress-deadline': undefined, ...more });
 const describeSite = (image: string, port: number) => describeNew(image, { 'x-routes': [`a.test:${port},tls=off`] });
@@ -183,4 +184,139 @@ test('the deadline of an entry counts from the end of a long migration, and a la
   rig.refused.clear();
   await rig.world.pass(40_000);
   expect(await readOutcome(rig)).toBe('worked');
+});
+
+async function readLast(rig: Rig) {
+  const list = vi.spyOn(ServicesClient.prototype, 'listDeploys');
+  await rig.read('stack history shop');
+  const [last] = await list.mock.results[0].value;
+  list.mockRestore();
+  return last;
+}
+
+test('a password that crashes a service fails both, also after a rotation', async () => {
+  const rig = await Rig.open({ web: describeServer('web:1', { secrets: ['pw'] }, { failure_action: 'rollback' }) });
+  await rig.run('secret update shop_pw -', 'second');
+  rig.writeFile('pw', 'third');
+  rig.refuse('third', 'web');
+  expect(await rig.deploy()).toMatchObject({ code: 1 });
+  await rig.world.pass(10_000);
+  expect(rig.listServing('web')).toEqual(['web:1 second']);
+  expect(await readOutcome(rig)).toMatch(/^failed: shop_web: update rolled back/);
+});
+
+test('the entry names each service that has failed, with its own cause, and then those that waited', async () => {
+  const rig = await Rig.open({ ...describeShop(), mail: describeServer('mail:1') });
+  rig.services.added = describeServer('bad:1');
+  expect(await rig.deploy({ migrate: 'bad:2', api: 'api:2', mail: 'bad:3' })).toMatchObject({ code: 1 });
+  const { Failures, IsOpen, IsUnstored } = await readLast(rig);
+  expect({ IsOpen, IsUnstored }).toEqual({});
+  expect(Failures.at(-1)).toMatchObject({ Service: 'shop_api', IsHeld: true });
+  expect(Object.fromEntries(Failures.map(({ Service, Message }) => [Service, Message]))).toEqual({
+    shop_added: 'no progress within the progress deadline',
+    shop_api: expect.stringContaining('shop_migrate comes first'),
+    shop_mail: expect.stringMatching(/update paused.*non-zero exit/),
+    shop_migrate: expect.stringContaining('non-zero exit'),
+  });
+});
+
+test('a route of an unchanged service that closes fails both, and the same deploy again', async () => {
+  const rig = await open();
+  fakeProxies(rig);
+  const site = { ...describeSite('good', 80), 'x-progress-deadline': '12s' };
+  await deploy(rig, site);
+  const checks = rig.world.agents.map(({ programs }) => vi.spyOn(programs, 'check'));
+  rig.services.web = describeServer('web:2', {}, { monitor: '20s' });
+  rig.world.clock.timer(1_000, () => checks.map((check) => check.mockReturnValue('closed')));
+  const failed = { code: 1, outcome: expect.stringMatching(/failed: shop_added: port 80 is closed/) };
+  expect(await deploy(rig, site)).toMatchObject({ ...failed, text: expect.stringContaining('worked before this') });
+  expect(await deploy(rig, site)).toMatchObject(failed);
+  // It was closed before this deploy.
+  rig.services.web = describeServer('web:3');
+  expect(await deploy(rig, site)).toMatchObject({ code: 0, outcome: 'worked' });
+});
+
+/** Sends a request to the leader while the next command waits. */
+function interfere(rig: Rig, method: string, key: string, fields: object): void {
+  const { world } = rig;
+  world.clock.timer(3_000, () => {
+    const { id, meta, spec } = rig.getService(key);
+    void world.leader().process.manager.backend.control.call(method, { id, version: meta.version, spec, ...fields });
+  });
+}
+
+test('a waiting write that a rollback drops fails the deploy, its entry and an update by hand', async () => {
+  const rig = await Rig.open(describeShop());
+  rig.exits.long = [8_000, 0];
+  interfere(rig, 'service.update', 'api', { rollback: true });
+  const deployed = await rig.deploy({ migrate: 'long:2', api: 'api:2' });
+  expect([deployed.code, await readOutcome(rig)], deployed.text).toEqual([1, expect.stringMatching(/failed.*shop_api/)]);
+  await rig.update('migrate', '-d --image long:3');
+  interfere(rig, 'service.update', 'api', { rollback: true });
+  expect(await rig.update('api', '--image api:3')).toMatchObject({ code: 1, text: expect.stringContaining('dropped') });
+  expect(rig.listRunning('api')).toEqual(['api:1']);
+});
+
+test('a restart during a deploy fails neither', async () => {
+  const rig = await Rig.open({ web: describeServer('web:1', {}, { monitor: '6s' }) });
+  interfere(rig, 'service.act', 'web', { verb: 'restart', of: 'service' });
+  const { code, text } = await rig.deploy({ web: 'web:2' });
+  expect([code, await readOutcome(rig)], text).toEqual([0, 'worked']);
+});
+
+test('a start fails if another command stops the service meanwhile', async () => {
+  const rig = await Rig.open({ web: describeServer('web:1', {}, { monitor: '6s' }) });
+  await rig.run('stack stop shop');
+  interfere(rig, 'service.act', 'web', { verb: 'stop', of: 'service' });
+  const stopped = { code: 1, text: expect.stringContaining('another command has stopped it') };
+  expect(await rig.run('stack start shop')).toMatchObject(stopped);
+});
+
+test('a deploy to a stopped stack passes, and its start waits for the new code', async () => {
+  const rig = await Rig.open(describeShop());
+  await rig.run('stack stop shop');
+  expect(await rig.deploy({ migrate: 'once:2', api: 'api:2' })).toMatchObject({ code: 0, started: [] });
+  const { code, text, started } = await rig.run('stack start shop');
+  expect([code, started, await readOutcome(rig)], text).toEqual([0, ['api:2', 'once:2', 'pg:1', 'web:1'], 'worked']);
+});
+
+test('a failed job that has left the file fails no later deploy', async () => {
+  const rig = await open();
+  const job = describeServer('bad:1', { restart: 'no', deploy: { mode: 'replicated-job' } });
+  expect(await deploy(rig, job)).toMatchObject({ code: 1, outcome: expect.stringMatching(/^failed/) });
+  rig.services.web = describeServer('web:2');
+  expect(await deploy(rig, undefined)).toMatchObject({ code: 0, outcome: 'worked' });
+});
+
+test('a new service whose unchanged dependency keeps crashing fails both', async () => {
+  const rig = await open();
+  rig.services.db = describeServer('absent:1');
+  await rig.deploy({}, '--detach');
+  expect(await deploy(rig, describeServer('api:1', { depends_on: { db: healthy } }))).toMatchObject({
+    code: 1,
+    outcome: expect.stringMatching(/^failed: shop_added/),
+  });
+});
+
+test('a repeat of a deploy that was rolled back still needs the service that it had added', async () => {
+  const rig = await open();
+  rig.services.web = describeServer('web:2');
+  await deploy(rig, describeServer('bad:1'));
+  await rig.run('stack rollback --to 1 shop');
+  expect(await deploy(rig, describeServer('bad:1'))).toMatchObject({
+    code: 1,
+    outcome: expect.stringMatching(/failed: shop_added/),
+  });
+});
+
+test('against a manager of 0.9.0, whose history has no causes and no flags, the wait ends by itself', async () => {
+  const rig = await open();
+  const { listDeploys } = ServicesClient.prototype;
+  const spy = vi.spyOn(ServicesClient.prototype, 'listDeploys').mockImplementation(async function (stack) {
+    const deploys = await listDeploys.call(this, stack);
+    return deploys.map(({ Failures, IsOpen, IsUnstored, IsOvertaken, ...known }) => known);
+  });
+  onTestFinished(() => spy.mockRestore());
+  expect(await deploy(rig, describeServer('bad:1'))).toMatchObject({ code: 1 });
+  expect(await deploy(rig, describeServer('api:1'))).toMatchObject({ code: 0 });
 });

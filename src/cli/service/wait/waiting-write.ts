@@ -30,23 +30,27 @@ export class WaitingWrite {
   see(service: ApiService): WriteState {
     if (this.#isOver) return made;
     const { Queued } = service.ServiceStatus ?? {};
-    const { QueuedAt, QueuedSpec } = service.TsCluster ?? {};
-    const { before, spec } = this.#target;
-    // A deploy's own write is replaced when the same deploy is repeated, which changes nothing.
-    const isOwn =
-      this.#waiting === undefined
-        ? QueuedAt !== before?.TsCluster?.QueuedAt && (before !== undefined || spec !== undefined)
-        : QueuedAt === this.#waiting.TsCluster?.QueuedAt || spec !== undefined;
-    if (Queued !== undefined && isOwn && !service.Stopped) {
+    if (Queued !== undefined && !service.Stopped && this.#isOwn(service)) {
       this.#waiting = service;
-      return { state: Queued.HasFailed ? 'failed' : 'waits', message: Queued.Message, spec: QueuedSpec };
+      const spec = service.TsCluster?.QueuedSpec;
+      return { state: Queued.HasFailed ? 'failed' : 'waits', message: Queued.Message, spec };
     }
     this.#isOver = true;
-    if (!service.Stopped && this.#keepsOldCode(service)) return dropped;
+    if (this.#target.isStart || service.Stopped) return { ...made, spec: service.Spec };
+    if (this.#keepsOldCode(service)) return dropped;
     // A rotation has no spec of its own while it waits.
-    return this.#waiting !== undefined && this.#waiting.TsCluster?.QueuedSpec === undefined
-      ? { ...made, spec: service.Spec }
-      : made;
+    const isRotation = this.#waiting !== undefined && this.#waiting.TsCluster?.QueuedSpec === undefined;
+    return isRotation ? { ...made, spec: service.Spec } : made;
+  }
+
+  /** Whether the command waits for the write that lies beside the service. */
+  #isOwn({ TsCluster, ServiceStatus }: ApiService): boolean {
+    const { before, spec, isStart } = this.#target;
+    // A deploy to a stopped service takes effect at its start.
+    if (isStart) return ServiceStatus?.Queued?.HasFailed === false;
+    // A second run of a deploy replaces the write of the first with the same one.
+    if (this.#waiting !== undefined) return TsCluster?.QueuedAt === this.#waiting.TsCluster?.QueuedAt || spec !== undefined;
+    return (before ?? spec) !== undefined && TsCluster?.QueuedAt !== before?.TsCluster?.QueuedAt;
   }
 
   /** Whether the service still has what the write was to replace. A rollback tells its own story. */

@@ -1,6 +1,6 @@
 /**
- * No hold keeps a new service back, so it can start beside the old version of a dependency whose
- * update fails.
+ * A new service waits only for its migrations, so it can start beside the old version of a
+ * dependency whose update fails.
  */
 import { listed } from '../../../lib/listed.ts';
 import { ownLabels } from '../../../model/services/labels.ts';
