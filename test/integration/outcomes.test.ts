@@ -153,29 +153,36 @@ describe.concurrent('outcomes', () => {
   test.for([
     ['a rollback', 'undone', () => run('stack rollback undone'), 'x:1'],
     ['another deploy', 'crossed', () => deploy('crossed', describeThree('x:3')), 'x:3'],
-  ] as const)('a deploy that %s has overtaken stops at its next write', async ([later, stack, overtake, image], { expect }) => {
-    await passes(deploy(stack, describeThree('x:1')));
-    let writes = 0;
-    const overtaken = await runCommand(['stack', 'deploy', '-c', '-', stack], {
-      env: { TSCLUSTER_HOST: `unix://${host.socket}` },
-      clock: realClock,
-      stdin: JSON.stringify({ services: { ...describeThree('x:2'), added: { ...good, depends_on: ['a', 'b', 'c'] } } }),
-      createClient: async (endpoint) => {
-        const client = createClient(endpoint);
-        for (const verb of ['create', 'update'] as const) {
-          const write = client.services[verb].bind(client.services);
-          client.services[verb] = async (...args) => {
-            if (++writes === (later === 'a rollback' ? 2 : 4)) await passes(overtake());
-            return write(...args);
-          };
-        }
-        return client;
-      },
-    });
-    expect(overtaken).toMatchObject(failure(new RegExp(`${later} of stack ${stack} has begun.*\nThis deploy stops here`)));
-    const images = await run(`stack services --format {{.Image}} ${stack}`);
-    expect(images.stdout.match(/x:\d/g)).toEqual([image, image, image]);
-  });
+  ] as const)(
+    'a deploy that %s has overtaken stops at its next write',
+    async ([later, stack, overtake, image], { expect }) => {
+      await passes(deploy(stack, describeThree('x:1')));
+      let writes = 0;
+      const overtaken = await runCommand(['stack', 'deploy', '-c', '-', stack], {
+        env: { TSCLUSTER_HOST: `unix://${host.socket}` },
+        clock: realClock,
+        stdin: JSON.stringify({
+          services: { ...describeThree('x:2'), added: { ...good, depends_on: ['a', 'b', 'c'] } },
+        }),
+        createClient: async (endpoint) => {
+          const client = createClient(endpoint);
+          for (const verb of ['create', 'update'] as const) {
+            const write = client.services[verb].bind(client.services);
+            client.services[verb] = async (...args) => {
+              if (++writes === (later === 'a rollback' ? 2 : 4)) await passes(overtake());
+              return write(...args);
+            };
+          }
+          return client;
+        },
+      });
+      expect(overtaken).toMatchObject(
+        failure(new RegExp(`${later} of stack ${stack} has begun.*\nThis deploy stops here`)),
+      );
+      const images = await run(`stack services --format {{.Image}} ${stack}`);
+      expect(images.stdout.match(/x:\d/g)).toEqual([image, image, image]);
+    },
+  );
 
   test('a bad release that swaps routes rolls back to what was before it', async ({ expect }) => {
     const [one, two] = ['a.localhost:80', 'b.localhost:80'];

@@ -270,6 +270,6 @@ if (isAll)
     startSlowly(rig, 'web:2', { afterMs: 80_000, isChecked: false });
     rig.services.web = describeSite('web:2', { 'x-progress-deadline': '5m' });
     expect(await deploy(rig)).toMatchObject({ code: 0 });
-    await rig.update('web', '--label-rm tscluster.progress-deadline');
+    await rig.update('web', '--label-rm tscluster.update.progress-deadline');
     expect(await rig.run('service restart shop_web')).toMatchObject({ code: 0 });
   });

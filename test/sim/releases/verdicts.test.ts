@@ -241,7 +241,7 @@ function interfere(rig: Rig, method: string, key: string, fields: object): void 
   const { world } = rig;
   world.clock.timer(3_000, () => {
     const { id, meta, spec } = rig.getService(key);
-    void world.leader().process.manager.backend.control.call(method, { id, version: meta.version, spec, ...fields });
+    void world.leader().process.manager.backend.call(method, { id, version: meta.version, spec, ...fields });
   });
 }
 
@@ -250,7 +250,10 @@ test('a waiting write that a rollback drops fails the deploy, its entry and an u
   rig.exits.long = [8_000, 0];
   interfere(rig, 'service.update', 'api', { rollback: true });
   const deployed = await rig.deploy({ migrate: 'long:2', api: 'api:2' });
-  expect([deployed.code, await readOutcome(rig)], deployed.text).toEqual([1, expect.stringMatching(/failed.*shop_api/)]);
+  expect([deployed.code, await readOutcome(rig)], deployed.text).toEqual([
+    1,
+    expect.stringMatching(/failed.*shop_api/),
+  ]);
   await rig.update('migrate', '-d --image long:3');
   interfere(rig, 'service.update', 'api', { rollback: true });
   expect(await rig.update('api', '--image api:3')).toMatchObject({ code: 1, text: expect.stringContaining('dropped') });

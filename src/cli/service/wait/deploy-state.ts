@@ -1,7 +1,5 @@
 /** What the wait for services knows of the deploy that has written them. */
 
-import type { ApiDeployFailure } from '../../../model/messages/stack-history.ts';
-
 export interface DeployState {
   readonly hasWorked: boolean;
   /** The leader still judges some of its services, and has a deadline for each. */
@@ -9,7 +7,7 @@ export interface DeployState {
   /** Another deploy or a rollback has begun, so the leader judges this one no further. */
   readonly isOvertaken: boolean;
   /** The cause, by the name of each service that has failed or was held. */
-  readonly failures: ReadonlyMap<string, ApiDeployFailure>;
+  readonly failures: ReadonlyMap<string, string>;
 }
 
 /** Reads the leader's verdict. Each method gives undefined if the leader has no record to judge. */

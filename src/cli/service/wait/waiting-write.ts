@@ -49,7 +49,8 @@ export class WaitingWrite {
     // A deploy to a stopped service takes effect at its start.
     if (isStart) return ServiceStatus?.Queued?.HasFailed === false;
     // A second run of a deploy replaces the write of the first with the same one.
-    if (this.#waiting !== undefined) return TsCluster?.QueuedAt === this.#waiting.TsCluster?.QueuedAt || spec !== undefined;
+    if (this.#waiting !== undefined)
+      return TsCluster?.QueuedAt === this.#waiting.TsCluster?.QueuedAt || spec !== undefined;
     return (before ?? spec) !== undefined && TsCluster?.QueuedAt !== before?.TsCluster?.QueuedAt;
   }
 

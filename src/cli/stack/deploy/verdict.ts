@@ -111,7 +111,7 @@ function readState(deploy: ApiDeploy): DeployState {
     hasWorked: Outcome === 'worked',
     isOpen: deploy.IsOpen === true,
     isOvertaken: deploy.IsOvertaken === true || deploy.IsPresent !== true,
-    failures: new Map(Outcome === 'failed' ? failures.map((one) => [one.Service, one]) : []),
+    failures: new Map(Outcome === 'failed' ? failures.map((one) => [one.Service, one.Message]) : []),
   };
 }
 
