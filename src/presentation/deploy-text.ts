@@ -50,8 +50,8 @@ function describeRunning({ Runs, RunsIn = [] }: ApiRunning): string {
 /** Names each service that has failed with its cause, and then those that have only waited. */
 function describeCauses({ Failures, MoreCauses, Causes = [], Message }: ApiDeploy): string {
   if (Failures === undefined) return [Causes.join(', '), Message].filter(Boolean).join(': ');
-  const hasOwnCause = Failures.some(({ IsHeld }) => !IsHeld);
-  const groups = Map.groupBy(Failures, (one) => (one.IsHeld && hasOwnCause ? 'not updated' : one.Message));
+  const hasOwnCause = Failures.some(({ IsBlocked }) => !IsBlocked);
+  const groups = Map.groupBy(Failures, (one) => (one.IsBlocked && hasOwnCause ? 'not updated' : one.Message));
   const texts = Array.from(groups, ([cause, all]) => `${all.map(({ Service }) => Service).join(', ')}: ${cause}`);
   return [...texts, ...(MoreCauses === undefined ? [] : [`and ${MoreCauses} more`])].join('; ');
 }

@@ -17,7 +17,7 @@ const listVariables = (bytes: number) => Array.from({ length: 80 }, (_, at) => `
 const upTo = (count: number) => Array.from({ length: count }, (_, at) => at);
 
 /** Makes the stack `shop`, whose services share a network and the secret and config `pw`. */
-async function openStack(count: number, specBytes = 4_000) {
+async function openStack(count: number, specBytes = 4_000, hasDependency = false) {
   const world = new World();
   await world.cluster(5);
   const { store } = world;
@@ -30,12 +30,12 @@ async function openStack(count: number, specBytes = 4_000) {
   const { id: SecretID } = await call('secret.create', { spec: file('first') });
   const { id: ConfigID } = await call('config.create', { spec: file('first') });
   await call('network.create', { spec: { Name: 'net', Driver: 'overlay' } });
-  /** All services depend on the last one. */
+  /** With `hasDependency`, all services depend on the last one, whose tasks never start. */
   const describeService = (at: number, Image = 'app:1', bytes = specBytes): ServiceSpec => ({
     Name: `s${at}`,
     Labels: {
       [stackLabel]: 'shop',
-      ...(at < count - 1 && { [ownLabels.dependsOn.name]: `s${count - 1}=service_started` }),
+      ...(hasDependency && at < count - 1 && { [ownLabels.dependsOn.name]: `s${count - 1}=service_started` }),
     },
     Mode: { Replicated: { Replicas: 1 } },
     EndpointSpec: { Ports: [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 10_000 + at }] },
@@ -84,12 +84,13 @@ async function openStack(count: number, specBytes = 4_000) {
 type Stack = Awaited<ReturnType<typeof openStack>>;
 
 test('a secret of 1,000 services with specs of 4 kB is rotated, in batches, the dependency first', async () => {
-  const stack = await openStack(1_000);
+  const stack = await openStack(1_000, 4_000, true);
   const sizes: number[] = [];
   stack.store.subscribe(({ events }) => sizes.push(events.filter(({ table }) => table === 'service').length));
   const { id, services } = await stack.rotate('secret', 'second');
   expect([services.length, services[0]]).toEqual([1_000, 's999']);
-  expect(stack.list().filter(({ spec, revision }) => usesVersion(spec, id) && revision === 2)).toHaveLength(1_000);
+  expect(usesVersion(stack.get(999).spec, id)).toBe(true);
+  expect(stack.list().filter(({ next }) => next?.rotation?.ID === id)).toHaveLength(999);
   expect(Math.max(...sizes)).toBeLessThanOrEqual(batchStepsMax);
   expect(stack.turns.count).toBeGreaterThanOrEqual(1_000 / batchStepsMax);
 });

@@ -54,7 +54,7 @@ describe.concurrent('outcomes', () => {
     );
   });
 
-  test('a migration that was rolled back holds no change by hand, but still the release that needs it', async () => {
+  test('a migration that was rolled back blocks no change by hand, but still the release that needs it', async () => {
     const file = (image: string, command: string[]) => ({
       app: { ...good, image, depends_on: { migrate: { condition: 'service_completed_successfully' } } },
       migrate: { image, command, restart: 'no' },
@@ -162,7 +162,7 @@ describe.concurrent('outcomes', () => {
         env: { TSCLUSTER_HOST: `unix://${host.socket}` },
         clock: realClock,
         stdin: JSON.stringify({
-          services: { ...describeThree('x:2'), added: { ...good, depends_on: ['a', 'b', 'c'] } },
+          services: { ...describeThree('x:2'), d: good },
         }),
         createClient: async (endpoint) => {
           const client = createClient(endpoint);

@@ -186,7 +186,7 @@ test('a timeout that follows a rejected task does not deny that failure', async 
 
 const crashing = 'its tasks have kept crashing for 2 minutes';
 
-test('a new service that keeps crashing fails after two minutes, and at once in a second run', async () => {
+test('a new service that keeps crashing fails after two minutes, and at its next crash in a second run', async () => {
   const rig = await open();
   await rig.run('update --task-history-limit 0');
   rig.services.api = describeNew('bad:1');
@@ -194,7 +194,7 @@ test('a new service that keeps crashing fails after two minutes, and at once in 
   expect([code, text, seconds > 120 && seconds < 130]).toEqual([1, expect.stringContaining(crashing), true]);
   expect(await rig.read('stack history shop')).toContain(crashing);
   const again = await deploy(rig);
-  expect([again.code, again.seconds < 10], again.text).toEqual([1, true]);
+  expect([again.code, again.seconds < 90], again.text).toEqual([1, true]);
 });
 
 test('a new service that crashes until the database of its deploy works, after 150 s, deploys', async () => {
@@ -208,6 +208,17 @@ test('a new service that crashes until the database of its deploy works, after 1
 });
 
 if (isAll) {
+  test('an update that waits for a new service is dropped when that has crashed for two minutes', async () => {
+    const rig = await open();
+    startSlowly(rig, 'bad:1', { afterMs: 1_000, isChecked: true });
+    rig.services.api = describeNew('bad:1');
+    rig.services.web = describeNew('web:2', { depends_on: { api: healthy } });
+    expect(await deploy(rig)).toMatchObject({ code: 1, text: expect.stringContaining(crashing) });
+    delete rig.exits.bad;
+    await rig.world.pass(120_000);
+    expect(rig.listRunning()).toEqual(['bad:1', 'web:1']);
+  });
+
   test('service create fails for a program that keeps crashing', async () => {
     const rig = await open();
     const { code, text } = await rig.run('service create --no-resolve-image --name api bad:1');
@@ -249,11 +260,11 @@ const describeSite = (image: string, more = {}) => describeNew(image, { 'x-route
 
 test('a release that listens on another port than its route fails after a minute, and the old one serves on', async () => {
   const rig = await Rig.open({ web: describeSite('web:1') });
-  for (const { programs } of rig.world.agents) programs.showsListeners = true;
-  rig.services.web = describeSite('web:on-3000');
+  startSlowly(rig, 'web:2', { afterMs: Number.POSITIVE_INFINITY, isChecked: false });
+  rig.services.web = describeSite('web:2');
   const { code, text, seconds } = await deploy(rig);
   expect([code, seconds > 60 && seconds < 80], text).toEqual([1, true]);
-  expect(await rig.read('stack history shop')).toMatch(/failed.*after 60 s.*listens on 0\.0\.0\.0:3000/);
+  expect(await rig.read('stack history shop')).toMatch(/failed.*after 60 s.*listens on 0\.0\.0\.0:9090/);
   expect(rig.listRunning('web')).toContain('web:1');
 });
 

@@ -20,10 +20,10 @@ export function convertOutcome(
     Outcome: state,
     ...nonEmpty({
       Causes: outcome?.services ?? [],
-      Failures: failures.map(({ service, message, isHeld }) => ({
+      Failures: failures.map(({ service, message, isBlocked }) => ({
         Service: service,
         Message: message,
-        ...defined({ IsHeld: isHeld }),
+        ...defined({ IsBlocked: isBlocked }),
       })),
     }),
     ...defined({ Message: outcome?.message, MoreCauses: outcome?.more, IsInPart: outcome?.isInPart }),

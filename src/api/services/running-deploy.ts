@@ -7,7 +7,7 @@ import { listVersions, withVersions } from '../../model/services/file-versions.t
 import { getWaitingSpec } from '../../model/services/next-spec.ts';
 import type { TaskSpec } from '../../model/spec.ts';
 import { listTasks } from '../../tasks/releases/change.ts';
-import { findDeployedRevision } from '../../tasks/releases/deploy-outcome.ts';
+import { findDeployedRevision } from '../../tasks/releases/deploy-progress.ts';
 import { isUpload } from '../../tasks/releases/later-files.ts';
 import { sameRelease } from '../../tasks/releases/rotation.ts';
 import { listReturnable, type Stack } from '../../tasks/releases/stack-return.ts';

@@ -33,9 +33,9 @@ export interface ApiDeploy extends ApiRunning {
   readonly Causes?: readonly string[];
   /** Why the first of them has failed. */
   readonly Message?: string;
-  /** Each service that has failed, and then those that were held. 0.9.0 has recorded none. */
+  /** Each service that has failed, and then those that were blocked. 0.9.0 has recorded none. */
   readonly Failures?: readonly ApiDeployFailure[];
-  /** How many further services have failed or were held. */
+  /** How many further services have failed or were blocked. */
   readonly MoreCauses?: number;
   /** Some of its services are still under way. */
   readonly IsOpen?: true;
@@ -61,7 +61,7 @@ export interface ApiDeployFailure {
   readonly Service: string;
   readonly Message: string;
   /** The service has only waited for another one, which has failed. */
-  readonly IsHeld?: true;
+  readonly IsBlocked?: true;
 }
 
 /** What a return to one deploy would do. */

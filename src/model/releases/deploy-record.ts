@@ -75,7 +75,7 @@ export interface DeployFailure {
   readonly service: string;
   readonly message: string;
   /** The service has only waited for another one, which has failed. */
-  readonly isHeld?: true;
+  readonly isBlocked?: true;
 }
 
 export interface DeployOutcome {
@@ -86,11 +86,11 @@ export interface DeployOutcome {
   /** Why the first of them has failed. */
   readonly message?: string;
   /**
-   * Each service that has failed, and then those that were held. Up to `failuresMax`. Absent in a
+   * Each service that has failed, and then those that were blocked. Up to `failuresMax`. Absent in a
    * record of 0.9.0.
    */
   readonly failures?: readonly DeployFailure[];
-  /** How many further services have failed or were held. */
+  /** How many further services have failed or were blocked. */
   readonly more?: number;
   /** Some services are still under way, and each of them will work or fail without a command. */
   readonly isOpen?: true;

@@ -14,5 +14,5 @@ export function findStoredFailure(view: ClusterView, service: Service): string |
   const history = findHistory([...view.servicesBy('history', spec.Labels[stackLabel] ?? '')]);
   if (history === undefined || findPoint(service, history.present)?.revision !== revision) return undefined;
   const { failures } = findDeploy(history, history.present)?.outcome ?? {};
-  return failures?.find((one) => one.service === spec.Name && !one.isHeld)?.message;
+  return failures?.find((one) => one.service === spec.Name && !one.isBlocked)?.message;
 }

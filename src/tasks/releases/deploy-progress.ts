@@ -26,9 +26,9 @@ import { judgeStart } from './start-verdict.ts';
 import { getTrial, hasAnyServed, hasServed, hasWorked, judgeTrial } from './trial.ts';
 
 export interface Progress {
-  /** `idle`: it has nothing to show. `held`: it waits for another service, which has failed. */
-  readonly state: 'served' | 'idle' | 'open' | 'held' | 'failed';
-  /** Why it has failed, or is held. */
+  /** `idle`: it has nothing to show. `blocked`: it waits for another service, which has failed. */
+  readonly state: 'served' | 'idle' | 'open' | 'blocked' | 'failed';
+  /** Why it has failed, or is blocked. */
   readonly message?: string;
   /** Only some of its replicas have served. */
   readonly isInPart?: boolean;
@@ -71,7 +71,7 @@ function judgeWaitingWrite(view: ClusterView, service: Service, now: number): Pr
   const wait = findNextWait(view, service, now);
   if (wait?.hasFailed !== true) return { state: 'open' };
   const isRefused = service.next?.failure !== undefined && service.next.failure.dependency === undefined;
-  return { state: isRefused ? 'failed' : 'held', message: wait.text };
+  return { state: isRefused ? 'failed' : 'blocked', message: wait.text };
 }
 
 /**
@@ -182,7 +182,7 @@ function judgeWait(view: ClusterView, service: Service, now: number): Progress |
   const verdict = judgeStart(view, service, now);
   if (verdict !== undefined) return followVerdict(verdict);
   const wait = findReleaseWait(view, service, now);
-  return wait && (wait.hasFailed ? { state: 'held', message: wait.text } : { state: 'open' });
+  return wait && (wait.hasFailed ? { state: 'blocked', message: wait.text } : { state: 'open' });
 }
 
 export function followVerdict({ HasFailed, Message }: StartVerdict): Progress {

@@ -19,7 +19,7 @@ import { isSameFile, listVersions, usesVersion } from '../../model/services/file
 import { packedLabel } from '../../model/services/packed-files.ts';
 import type { FileVersion } from '../../model/services/service.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { findDeployedRevision } from './deploy-outcome.ts';
+import { findDeployedRevision } from './deploy-progress.ts';
 import { hasServedWith, isRejected, type Moment } from './failed-versions.ts';
 import { listRotated, sameRelease } from './rotation.ts';
 import { judgeRevisions } from './trial.ts';

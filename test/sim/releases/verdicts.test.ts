@@ -211,7 +211,7 @@ test('the entry names each service that has failed, with its own cause, and then
   expect(await rig.deploy({ migrate: 'bad:2', api: 'api:2', mail: 'bad:3' })).toMatchObject({ code: 1 });
   const { Failures, IsOpen, IsUnstored } = await readLast(rig);
   expect({ IsOpen, IsUnstored }).toEqual({});
-  expect(Failures.at(-1)).toMatchObject({ Service: 'shop_api', IsHeld: true });
+  expect(Failures.at(-1)).toMatchObject({ Service: 'shop_api', IsBlocked: true });
   expect(Object.fromEntries(Failures.map(({ Service, Message }) => [Service, Message]))).toEqual({
     shop_added: 'no progress within the progress deadline',
     shop_api: expect.stringContaining('shop_migrate comes first'),
@@ -288,7 +288,8 @@ test('a failed job that has left the file fails no later deploy', async () => {
   const job = describeServer('bad:1', { restart: 'no', deploy: { mode: 'replicated-job' } });
   expect(await deploy(rig, job)).toMatchObject({ code: 1, outcome: expect.stringMatching(/^failed/) });
   rig.services.web = describeServer('web:2');
-  expect(await deploy(rig, undefined)).toMatchObject({ code: 0, outcome: 'worked' });
+  delete rig.services.added;
+  expect([(await rig.deploy()).code, await readOutcome(rig)]).toEqual([0, 'worked']);
 });
 
 test('a new service whose unchanged dependency keeps crashing fails both', async () => {

@@ -6,7 +6,7 @@ export interface DeployState {
   readonly isOpen: boolean;
   /** Another deploy or a rollback has begun, so the leader judges this one no further. */
   readonly isOvertaken: boolean;
-  /** The cause, by the name of each service that has failed or was held. */
+  /** The cause, by the name of each service that has failed or was blocked. */
   readonly failures: ReadonlyMap<string, string>;
 }
 

@@ -27,7 +27,7 @@ export async function readServices(
   const tasks = await listTasks(client, found).catch(ignoreRemoved);
   if (tasks === undefined) return readings;
   // A task that has failed since the status was read would be in neither count. The services that
-  // are held have to know of that failure too.
+  // wait have to know of that failure too.
   const hasLimit = ({ ServiceStatus, Spec }: ApiService): boolean =>
     ServiceStatus !== undefined && hasRestartLimit(Spec);
   const mayFail = [...found.values()].some(hasLimit);

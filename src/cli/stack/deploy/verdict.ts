@@ -6,9 +6,9 @@ import type { Context } from '../../context.ts';
 import { exitCodes } from '../../failure.ts';
 import { printClosedRoutes } from '../../route/announce.ts';
 import { type DeployJudge, type DeployState, overtakenText } from '../../service/wait/deploy-state.ts';
-import { describeWayBack } from '../../service/wait/held-release.ts';
 import type { Target } from '../../service/wait/outcome.ts';
 import type { WaitOptions } from '../../service/wait/progress.ts';
+import { describeWayBack } from '../../service/wait/ways-out.ts';
 import { hasEndedBy, type TimeLimit, waitUntil } from '../../waiting.ts';
 
 /** The history judges every service, so that of a large stack is read less often. */
@@ -81,9 +81,7 @@ export class StoredVerdict implements DeployJudge {
     const wayBack = await options.onFailure?.(state.isOvertaken ? [] : names);
     const told = names.length === 0 ? [] : await printClosedRoutes(ctx, names, options);
     const lines = [
-      ...[...state.failures].flatMap(([name, { Message }]) =>
-        told.includes(name) ? [] : `${name}: Error: ${Message}`,
-      ),
+      ...[...state.failures].flatMap(([name, message]) => (told.includes(name) ? [] : `${name}: Error: ${message}`)),
       ...(names.length === 0 ? [`Error: ${overtakenText}`] : []),
       ...(wayBack === undefined ? [] : [describeWayBack(wayBack)]),
     ];

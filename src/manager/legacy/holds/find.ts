@@ -22,7 +22,7 @@ import {
   listRequiredMigrations,
   putDependenciesFirst,
 } from '../../../tasks/releases/dependencies.ts';
-import { findDeployedRevision } from '../../../tasks/releases/deploy-outcome.ts';
+import { findDeployedRevision } from '../../../tasks/releases/deploy-progress.ts';
 import { hasRun, isCancelled, isRolledBack, revisedAt, sameCode } from '../../../tasks/releases/migration.ts';
 import { listOpenChanges } from '../../../tasks/releases/next.ts';
 import { sameRelease } from '../../../tasks/releases/rotation.ts';
