@@ -3,7 +3,6 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { ClusterError } from '../../src/lib/errors.ts';
-import { convertObjects } from '../../src/manager/legacy/objects.ts';
 import { Scene } from './scene.ts';
 
 const healthy = { condition: 'service_healthy' };
@@ -95,7 +94,7 @@ describe.each(modes)('with a migration that is a %s', (_, mode) => {
   });
 
   test.each(['pause', 'rollback'])(
-    'a failed database (%s) holds the release, until a deploy without it',
+    'a failed database (%s) keeps the release out, until a deploy without it',
     async (action) => {
       const { scene, services, environment, deploy, listStarted } = await openShop(mode);
       Object.assign(services.db, { environment: { ...environment } }).deploy.update_config.failure_action = action;
@@ -139,9 +138,10 @@ test.each([...modes, ['service that is tried again', {}]])(
       expect(await scene.sh(`${list} --format json`)).toMatch(/"Update":"[^"]*taken back/);
     }
     services.api.image = 'app:1';
+    services.api.environment = { ...environment };
     environment.WORD = 'two';
     expect(await deploy()).toContain('its release was rolled back');
-    expect(listStarted()).toEqual(['api', 'db', 'web', 'worker']);
+    expect(listStarted()).toEqual(['db', 'web', 'worker']);
     for (const verb of ['stop', 'start']) await run(`stack ${verb} shop`);
     expect(listStarted()).toEqual(['api', 'db', 'web', 'worker']);
     expect(scene.found('given-up').level).toBe('advice');
@@ -180,42 +180,36 @@ test.each([
   expect(listStarted()).toEqual(['migrate']);
 });
 
-test('a release without a new image is known by its variables, also after its revisions are gone', async () => {
+test('a deploy runs a cancelled migration again only if it changes the code of a dependant', async () => {
   const { services, deploy, run, listStarted } = await openShop();
+  const { environment } = services.api;
   services.migrate.image = 'bad';
-  services.api.environment = { WORD: 'one', RELEASE: '2' };
+  services.api.environment = { ...environment, RELEASE: '2' };
   await deploy(1);
   await run('stack rollback shop');
-  for (let round = 0; round < 12; round++) {
-    services.api.environment = { WORD: String(round) };
-    await deploy(0, round < 11 ? '' : '--wait');
-  }
-  expect(listStarted()).toEqual(['api']);
-  services.api.environment.RELEASE = '2';
+  services.api.environment = environment;
+  services.web.image = 'web:2';
+  await deploy();
+  expect(listStarted()).toEqual(['web']);
+  services.api.environment = { ...environment, RELEASE: '2' };
   await deploy(1);
   expect(listStarted()).toEqual(['migrate']);
 });
 
-test('a failed migration is one problem, and commands say which revision runs', async () => {
+test('a failed migration is one problem, and its dependants keep their revision', async () => {
   const { scene, services, environment, deploy, run, listStarted, failMigration } = await openShop();
   environment.WORD = 'two';
   await failMigration();
   for (const code of ['given-up', 'update-paused', 'migration-failed']) expect(scene.found(code), code).toBeDefined();
-  expect((await scene.shell.run('service ls')).stderr).toMatch(/^.*shop_api wait: .*has failed: .*exit \(1\).*\n$/);
-  expect(await run('service history --format {{.Revision}}{{.Current}}:{{.Outcome}} shop_api')).toBe(
-    '2:held by a migration\n1*:applied, still runs\n',
-  );
-  // A leader of 0.4.0 records no rollback.
+  expect((await scene.shell.run('service ls')).stderr).toMatch(/^.*shop_api.*has failed: .*exit \(1\).*\n$/);
+  expect(scene.view.serviceByName('shop_api').spec.TaskTemplate.ContainerSpec.Image).toBe('app:1');
   await run('stack rollback shop');
-  await scene.edit('service', scene.view.serviceByName('shop_migrate').id, () => ({ takenBack: undefined }));
-  scene.world.run(convertObjects(scene.world.leader().process.store));
-  await scene.world.pass(500);
   services.api.image = 'app:1';
   await deploy();
   expect(listStarted()).not.toContain('migrate');
 });
 
-test('the wait outlives the client and the leader, and holds no crashed, added or lost task', async () => {
+test('the wait outlives the client and the leader, and delays no crashed, added or lost task', async () => {
   const { scene, services, environment, deploy, run, expectOrder } = await openShop();
   const listWorkers = () =>
     scene.world.agents

@@ -30,7 +30,7 @@ async function interrupt(rig: Rig, how: 'crash' | 'stop', method: string, reques
   let isEnding = false;
   vi.spyOn(store, 'transact').mockImplementation(async (build, origin) => {
     const result = await transact(build, origin);
-    if (result?.services === undefined || isEnding) return result;
+    if (!Array.isArray(result) || isEnding) return result;
     isEnding = true;
     if (how === 'crash') leader.crash();
     else await leader.process.raft.transferLeadership();
@@ -93,13 +93,13 @@ describe.each(['crash', 'stop'] as const)('after a %s of the leader between two 
   });
 });
 
-test('a dependency that fails with the new password before the next batch holds its dependant', async () => {
+test('a dependency that fails with the new password before the next batch keeps it from its dependant', async () => {
   const rig = await open(1);
   const { store, world } = rig;
   const transact = store.transact.bind(store);
   vi.spyOn(store, 'transact').mockImplementation(async (build, origin) => {
     const result = await transact(build, origin);
-    if (result?.services?.includes('shop_api')) await sleep(world.clock, 8_000);
+    if (Array.isArray(result) && result.includes('shop_api')) await sleep(world.clock, 8_000);
     return result;
   });
   rig.refuse('typo', 'api', 'web');
@@ -151,11 +151,11 @@ test('a stack command whose answer is lost says once how to complete it, and a r
   expect(await fail(new DaemonError(400, 'no'))).toBe('Error response from daemon: no\n');
 });
 
-test('a repeated secret update does not warn of a hold that ends by itself', async () => {
+test('a repeated secret update does not warn of a wait that ends by itself', async () => {
   const web = describeServer('web:1', { depends_on: { api: healthy }, ...files });
   const rig = await Rig.open({ api: describeServer('api:1', files), web });
   await rig.run('secret update -d shop_pw -', 'second');
-  expect(rig.getService('web').hold).toBeDefined();
+  expect(rig.getService('web').next?.rotation).toBeDefined();
   const { code, text } = await rig.run('secret update -q shop_pw -', 'second');
   expect([code, text, rig.listServing('web')]).toEqual([
     0,

@@ -59,31 +59,27 @@ test('a migration waits for a database that is just restarting', async () => {
   expect([code, databasesAtStart], text).toEqual([0, [['pg:1']]]);
 });
 
-test('a deploy that fails at the first attempt of a migration says that a later attempt still ships it', async () => {
+test('a deploy that fails at the first attempt of a migration ships nothing when a later attempt passes', async () => {
   const rig = await Rig.open(describeMigratedStack({ restart: 'on-failure' }));
   rig.refuse('once:2', 'migrate');
   const { code, text } = await rig.deploy({ migrate: 'once:2', web: 'web:2' });
-  expect([code, text]).toEqual([1, expect.stringContaining('the new code of shop_web still starts')]);
+  expect([code, text]).toEqual([1, expect.not.stringContaining('shop_web still starts')]);
   rig.refused.clear();
+  const completions = recordCompletions(rig);
   await rig.world.pass(30_000);
-  expect(rig.listRunning('web')).toEqual(['web:2']);
+  expect([completions, rig.listRunning('web')]).toEqual([['once:2'], ['web:1']]);
+  expect([(await rig.deploy()).code, rig.listRunning('web')]).toEqual([0, ['web:2']]);
 });
 
-test.each([
-  [false, 'web:2'],
-  [true, 'web:1'],
-])(
-  'so does a deploy whose migration waits too long for its database (rolled back: %s)',
-  async (isRolledBack, image) => {
+test.each([false, true])(
+  'nor does a deploy whose migration waits too long for its database (rolled back: %s)',
+  async (isRolledBack) => {
     const rig = await openWithRestartingDatabase('40s');
     const { code, text } = await rig.deploy({ migrate: 'once:2', web: 'web:2' });
-    expect([code, text]).toEqual([
-      1,
-      expect.stringContaining('the new code of shop_migrate and shop_web still starts'),
-    ]);
+    expect([code, text]).toEqual([1, expect.not.stringContaining('shop_web still starts')]);
     if (isRolledBack) await rig.run('stack rollback shop');
     const completions = recordCompletions(rig);
     await rig.world.pass(100_000);
-    expect([completions, rig.listRunning('web')]).toEqual([isRolledBack ? [] : ['once:2'], [image]]);
+    expect([completions, rig.listRunning('web')]).toEqual([isRolledBack ? [] : ['once:2'], ['web:1']]);
   },
 );

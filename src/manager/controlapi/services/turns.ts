@@ -3,6 +3,7 @@
  * part of the control API, because a waiting spec reserves nothing, and so meets every check again.
  */
 
+import { findDeploy } from '../../../model/releases/deploys.ts';
 import type { Clock } from '../../../lib/clock.ts';
 import { type ErrorKind, toClusterError } from '../../../lib/errors.ts';
 import { sameSpec } from '../../../model/equal.ts';
@@ -41,7 +42,8 @@ export function createTurnsLoop(options: TurnsOptions): LeaderLoop {
   };
 
   function mark({ table, before, after }: ChangeEvent): void {
-    if (table === 'node' || table === 'access') markAll();
+    const isJudged = table === 'service' && before?.stackHistory !== after?.stackHistory;
+    if (table === 'node' || table === 'access' || (isJudged && hasFailedDeploy(after))) markAll();
     if (table !== 'service' && table !== 'task') return;
     const name = table === 'service' ? (after ?? before)?.spec.Name : (after ?? before)?.serviceName;
     for (const { id } of store.view.servicesBy('waiting', `after ${name}`)) marked.add(id);
@@ -78,6 +80,12 @@ export function createTurnsLoop(options: TurnsOptions): LeaderLoop {
   });
   const alarms = loop.alarms((id) => marked.add(id));
   return loop;
+}
+
+/** Whether the service has its stack's history, and that says that the present deploy has failed. */
+function hasFailedDeploy(keeper: Service | undefined): boolean {
+  const history = keeper?.stackHistory;
+  return history !== undefined && findDeploy(history, history.present)?.outcome?.state === 'failed';
 }
 
 function recordFailure(tx: Transaction, id: string): void {

@@ -245,7 +245,7 @@ function successor({ old, fresh }: Pair, { now, service }: SlotContext): Creatio
     restarts,
     notBefore: Math.max(now, notBefore),
     replaces: old.id,
-    // A move keeps the old spec in every attempt: the new spec may be held, or have failed.
+    // A move keeps the old spec in every attempt: the new spec may wait, or have failed.
     ...(moveBegunAt !== undefined && !isSettled(fresh, service) && { like: fresh.id }),
     ...defined({ handover, updateBegunAt, awaitedPorts, moveBegunAt, stopWait }),
   };

@@ -1,7 +1,5 @@
-/** What each kind of command does to code that a failed deploy has left held. */
+/** What each kind of command does after a deploy has failed, and has dropped the writes that waited. */
 import { describe, expect, test } from 'vitest';
-import type { Transaction } from '../../../src/manager/store/port.ts';
-import { forgetMigrations } from '../earlier-release.ts';
 import { completed, describeServer, describeShop, healthy, type Result, Rig } from './rig.ts';
 
 const firstRelease = ['api:1', 'pg:1', 'web:1'];
@@ -26,39 +24,23 @@ async function check(command: Promise<Result>, code: number, started: readonly s
   return text;
 }
 
-describe('upkeep under a failed hold', () => {
-  const unreached =
-    /does not reach the tasks of shop_web: .*Deploy a fix, or roll back with "tscluster stack rollback shop"/;
-
-  test('reaches the other services, and names the held one with both ways out', async () => {
-    const rig = await openFailed('api');
-    const text = await check(rig.run('stack restart shop'), 1, ['api:1', 'pg:1']);
-    expect(text.split('progress')[0]).toMatch(unreached);
-    expect(text).toContain('shop_web stays held. Deploy a fix, or roll back with "tscluster stack rollback shop"');
+describe('upkeep after a failed deploy', () => {
+  test.each(['api', 'migrate'] as const)('reaches the old code at once (%s has failed)', async (at) => {
+    const rig = await openFailed(at);
+    await check(rig.run('secret update shop_pw -', 'second'), 0, ['api:1', 'web:1']);
+    expect([rig.listServing('api'), rig.listServing('web')]).toEqual([['api:1 second'], ['web:1 second']]);
+    await check(rig.run('service restart shop_web'), 0, ['web:1']);
+    await check(rig.run(`${limit} shop_web`), 0, ['web:1']);
+    await check(rig.run('service scale shop_web=2'), 0, ['web:1']);
+    await check(rig.run('stack restart shop'), 0, firstRelease);
+    await check(rig.run('service stop shop_web'), 0, []);
+    await check(rig.run('service start shop_web'), 0, ['web:1']);
   });
 
-  test.each([
-    ['secret update shop_pw -', 1, ['api:1']],
-    [`${limit} shop_web`, 1, []],
-    ['service restart -d shop_web', 0, []],
-  ])('by "%s" says that it does not reach the held service', async (line, code, started) => {
-    const rig = await openFailed('api');
-    expect(await check(rig.run(line, 'second'), code, started)).toMatch(unreached);
-  });
-
-  test.each([
-    [`${limit} shop_api`, ['api:1']],
-    ['service scale shop_web=2', ['web:1']],
-  ])('by "%s" starts only old code', async (line, started) => {
-    await check((await openFailed('api')).run(line), 0, started);
-  });
-
-  test.each([
-    ['stack restart shop', ['pg:1']],
-    ['service restart shop_migrate', ['bad:2']],
-    [`${limit} shop_migrate`, ['bad:2']],
-  ])('runs a failed migration again only if the command names it: %s', async (line, started) => {
-    await check((await openFailed('migrate')).run(line), 1, started);
+  test('runs a failed migration again only if the command names it', async () => {
+    const rig = await openFailed('migrate');
+    await check(rig.run('service restart shop_migrate'), 1, ['bad:2']);
+    await check(rig.run(`${limit} shop_migrate`), 1, ['bad:2']);
   });
 
   test('moves the old code off a drained node', async () => {
@@ -69,44 +51,31 @@ describe('upkeep under a failed hold', () => {
     expect(rig.listRunning()).toEqual(firstRelease);
   });
 
-  test('restarts a service whose dependency is held', async () => {
+  test('ships a fix of a service whose dependency has lost its update', async () => {
     const rig = await Rig.open(describeShop());
     await rig.deploy({ migrate: 'bad:2', api: 'api:2' });
-    expect(await check(rig.run('stack restart shop'), 1, ['pg:1', 'web:1'])).not.toContain('shop_web: Error');
     await check(rig.update('web', '--image web:2'), 0, ['web:2']);
   });
 
-  describe.each([false, true])('runs no held migration (as a job: %s)', (isJob) => {
-    test.each([
-      ['service restart shop_db', 0, ['pg:1']],
-      [`${limit} shop_migrate`, 1, []],
-      ['stack start shop', 0, firstRelease],
-    ])('by "%s"', async (line, code, started) => {
-      const rig = await openFailed('db', describeShop({}, isJob));
-      await check(rig.run('service rollback shop_db'), 0, []);
-      if (line.includes(' start ')) await rig.run('stack stop shop');
-      await check(rig.run(line), code, started);
-    });
+  test.each([false, true])('runs no migration whose update was dropped (as a job: %s)', async (isJob) => {
+    const rig = await openFailed('db', describeShop({}, isJob));
+    await check(rig.run('service rollback shop_db'), 0, []);
+    await check(rig.run('service restart shop_db'), 0, ['pg:1']);
+    await rig.run('stack stop shop');
+    await check(rig.run('stack start shop'), 0, firstRelease);
+    await check(rig.run(`${limit} shop_migrate`), 0, ['once:1']);
+    await check(rig.update('api', '--image api:2'), 1, []);
   });
 
   test.each([
     ['api', []],
     ['migrate', ['bad:2']],
-  ] as const)('starts the old code after a stop, and warns (%s has failed)', async (at, retried) => {
+  ] as const)('starts the old code after a stop (%s has failed)', async (at, retried) => {
     const rig = await openFailed(at);
     await check(rig.run('stack stop shop'), 0, []);
     const text = await check(rig.run('stack start shop'), 0, [...firstRelease, ...retried].sort());
-    expect(text).toMatch(/shop_web stays held/);
     expect(text).not.toContain('Error');
     expect(rig.listRunning()).toEqual(firstRelease);
-  });
-
-  test('starts no old code if a migration has succeeded since the stop', async () => {
-    const rig = await openFailed('migrate');
-    await rig.run('service stop shop_api');
-    await check(rig.update('migrate', '--image once:2'), 0, ['once:2']);
-    await check(rig.update('migrate', '--image bad:3'), 1, ['bad:3']);
-    await check(rig.run('service start shop_api'), 1, []);
   });
 
   test.each(
@@ -126,35 +95,27 @@ describe('upkeep under a failed hold', () => {
   test("does not take a migration's rollback for a success", async () => {
     const rig = await openFailed('migrate');
     await rig.run('service rollback shop_migrate');
-    await check(rig.run('service restart shop_api'), 1, []);
+    await check(rig.run('service restart shop_api'), 0, ['api:1']);
     await check(rig.run('service rollback shop_api'), 0, []);
     expect(rig.listRunning()).toEqual(firstRelease);
   });
 });
 
-describe('a mend by hand', () => {
-  test('names the code that it releases, step by step', async () => {
-    const rig = await Rig.open(describeShop());
-    await rig.deploy({ ...failures.db, migrate: 'bad:2' });
-    await rig.run('service rollback shop_db');
-    const mended = await check(rig.update('db', '--env-add DEBUG=1'), 0, ['bad:2', 'pg:1']);
-    expect(mended).toContain('this releases the held update of shop_migrate (bad:2), but service shop_db has to');
-    rig.exits.bad = rig.exits.once;
-    expect((await rig.run('service restart shop_migrate')).text).toContain(
-      'releases the held update of shop_web (web:2)',
-    );
-    await rig.settle(3_000);
-    expect(rig.listRunning()).toEqual(['api:2', 'pg:1', 'web:2']);
+describe('a mend by hand ships nothing until the next deploy', () => {
+  test('if it is a migration that now passes', async () => {
+    const rig = await openFailed('migrate');
+    await check(rig.update('migrate', '--image once:2'), 0, ['once:2']);
+    await rig.world.pass(30_000);
+    expect(rig.listRunning()).toEqual(firstRelease);
+    await check(rig.deploy({ migrate: 'once:2' }), 0, ['api:2', 'web:2']);
   });
 
-  test('can be the start of a paused dependency that now works', async () => {
+  test('if it is a dependency that now works', async () => {
     const rig = await Rig.open(describeShop({}));
     await rig.deploy({ api: 'bad:2', web: 'web:2' });
-    await check(rig.run('service stop shop_api'), 0, []);
-    rig.exits.bad = undefined;
-    expect((await rig.run('service start shop_api')).text).toContain('releases the held update of shop_web');
-    await rig.settle(3_000);
-    expect(rig.listRunning('web')).toEqual(['web:2']);
+    await check(rig.update('api', '--image api:2'), 0, ['api:2']);
+    expect(rig.listRunning('web')).toEqual(['web:1']);
+    await check(rig.deploy({ api: 'api:2' }), 0, ['web:2']);
   });
 });
 
@@ -170,10 +131,9 @@ describe('the way back', () => {
     expect(rig.listRunning('web')).toEqual(['web:1', 'web:1']);
   });
 
-  test('skips held code that --to has asked for in vain', async () => {
+  test('leads to what ran, however many updates were dropped', async () => {
     const rig = await openFailed('migrate');
-    await rig.update('api', '--image api:3');
-    await check(rig.run('service rollback --to 2 shop_api'), 1, []);
+    for (let tag = 3; tag < 16; tag++) await rig.update('api', `-d --image api:${tag}`);
     await check(rig.deploy({ migrate: 'once:4', api: 'bad:4', web: 'web:1' }), 1, ['api:1', 'bad:4', 'once:4']);
   });
 
@@ -189,7 +149,7 @@ describe('the way back', () => {
   test.each([
     ['crashed', 'bad:2', undefined],
     ['found no node', 'api:2', nowhere],
-  ])('is found for a release that has %s, and that a second deploy has left held', async (_, api, placement) => {
+  ])('is found for a release that has %s, and that a second deploy has not tried', async (_, api, placement) => {
     const rig = await Rig.open(describeShop({ order: 'start-first' }));
     rig.services.api.deploy.placement = placement;
     await rig.deploy({ api });
@@ -197,17 +157,10 @@ describe('the way back', () => {
     await check(rig.run('stack rollback shop'), 0, []);
     expect(rig.getService('api').spec.TaskTemplate.ContainerSpec.Image).toBe('api:1');
   });
-
-  test('outlasts more tries than the history keeps', async () => {
-    const rig = await openFailed('migrate');
-    for (let tag = 3; tag < 16; tag++) await rig.update('api', `-d --image api:${tag}`);
-    await check(rig.run('service rollback shop_api'), 0, []);
-    expect(rig.getService('api').spec.TaskTemplate.ContainerSpec.Image).toBe('api:1');
-  });
 });
 
 describe('a deploy', () => {
-  test('starts held code in no replica that it adds, nor does the next deploy', async () => {
+  test('adds no replica to a service whose update it drops', async () => {
     const rig = await Rig.open(describeShop());
     rig.services.web.deploy.replicas = 2;
     const text = await check(rig.deploy(failures.api), 1, []);
@@ -238,12 +191,12 @@ describe('a deploy', () => {
     const services = describeShop({}, true);
     services.migrate.restart = undefined;
     const rig = await openFailed('migrate', services);
-    expect((await rig.run('service restart shop_web')).code).toBe(1);
+    expect((await rig.run('service restart shop_web')).code).toBe(0);
     expect(rig.listRunning('web')).toEqual(['web:1']);
     expect((await rig.update('web', '--image web:3')).code).toBe(0);
   });
 
-  test('that mends only the placement of the dependency ships the held code', async () => {
+  test('that mends only the placement of the dependency ships the dropped code', async () => {
     const rig = await Rig.open(describeShop());
     rig.services.api.deploy.placement = nowhere;
     await check(rig.deploy({ web: 'web:2' }), 1, []);
@@ -265,7 +218,7 @@ describe('a broken dependency', () => {
     web: describeServer('web:1', { depends_on: { mail: use } }),
   });
 
-  test('that still serves holds a fix until it is made optional', async () => {
+  test('that still serves keeps a fix back until it is made optional', async () => {
     const rig = await Rig.open(describePair(healthy));
     await rig.deploy({ mail: 'absent:2' });
     const text = await check(rig.deploy({ web: 'web:2' }), 1, []);
@@ -275,7 +228,7 @@ describe('a broken dependency', () => {
     expect(await check(rig.deploy(), 1, ['web:2'])).not.toContain('shop_web: Error');
   });
 
-  test.each(['pause', 'rollback'])('does not hold an update of its dependant alone (after its %s)', async (action) => {
+  test.each(['pause', 'rollback'])('does not delay an update of its dependant alone (after its %s)', async (action) => {
     const services = describePair(healthy);
     services.mail.deploy.update_config = { ...services.mail.deploy.update_config, failure_action: action };
     const rig = await Rig.open(services);
@@ -283,7 +236,7 @@ describe('a broken dependency', () => {
     await check(rig.update('web', '--image web:3'), 0, ['web:3']);
   });
 
-  test('on a dead host holds a fix until it is stopped, as advised', async () => {
+  test('on a dead host keeps a fix back until it is stopped, as advised', async () => {
     const rig = await Rig.open(
       describePair(healthy, { deploy: { placement: { constraints: ['node.hostname==a1'] } } }),
     );
@@ -318,74 +271,5 @@ describe('a broken dependency', () => {
     expect(rig.listRunning()).toEqual(['long:2', 'web:1']);
     await rig.world.pass(10_000);
     expect(rig.listRunning()).toEqual(['web:2']);
-  });
-});
-
-describe('after a leader of an earlier release', () => {
-  async function takeOver(rig: Rig, edit?: (tx: Transaction) => void): Promise<void> {
-    rig.world.run(
-      rig.store.transact((tx) => {
-        edit?.(tx);
-        forgetMigrations(tx);
-      }),
-    );
-    await rig.world.pass(200);
-    await rig.changeLeader();
-  }
-
-  test('a job that has completed is not taken for held code after a rotation', async () => {
-    const services = describeShop({}, true);
-    services.migrate.secrets = ['pw'];
-    const rig = await Rig.open(services);
-    await rig.run('secret update shop_pw -', 'second');
-    await takeOver(rig);
-    await rig.update('db', '--limit-memory 1G');
-    await rig.run('service rollback shop_db');
-    expect((await rig.run('service ls')).text).not.toContain('comes first');
-    await check(rig.update('migrate', '--limit-memory 1G'), 0, ['once:1']);
-  });
-
-  test.each([false, true])('code stays held, and keeps its way back (stopped: %s)', async (isStopped) => {
-    const rig = await openFailed('api');
-    await rig.deploy({ api: 'absent:3', web: 'web:3' });
-    if (isStopped) await rig.run('stack stop shop');
-    await takeOver(rig, (tx) => {
-      const { hold: _, ...web } = tx.serviceByName('shop_web');
-      // That is what its scaling leaves.
-      tx.update('service', { ...web, previousSpec: web.spec });
-      for (const { trial: __, follows: ___, ...one } of [...tx.list('revision')])
-        if (one.serviceId === web.id) tx.update('revision', one);
-    });
-    await rig.run(isStopped ? 'stack start shop' : 'service restart shop_api');
-    expect(rig.listRunning()).toEqual(firstRelease);
-    await check(rig.run(isStopped ? 'stack rollback shop' : 'service rollback shop_web'), 0, []);
-    expect(rig.getService('web').spec.TaskTemplate.ContainerSpec.Image).toBe('web:1');
-  });
-
-  test.each([
-    ['succeeded', 'api:2', ['web:2']],
-    ['failed', 'absent:2', []],
-  ])('a later rollback holds a stopped service only as long as its own deploy, which %s', async (_, api, started) => {
-    const rig = await Rig.open(describeShop());
-    await rig.run('service stop shop_web');
-    await rig.deploy({ api, web: 'web:2' });
-    const { hold } = rig.getService('web');
-    await rig.update('api', '--limit-memory 1G');
-    await rig.run('service rollback shop_api');
-    // That is what 0.6.0 leaves.
-    await takeOver(rig, (tx) =>
-      tx.update('service', { ...tx.serviceByName('shop_web'), hold: { ...hold, undone: ['shop_api'] } }),
-    );
-    await check(rig.run('service start shop_web'), started.length > 0 ? 0 : 1, started);
-  });
-
-  test('a hold learns of the rollback that it has missed', async () => {
-    const rig = await openFailed('api');
-    await rig.run('service stop shop_web');
-    await takeOver(rig, (tx) => {
-      const web = tx.serviceByName('shop_web');
-      tx.update('service', { ...web, hold: { ...web.hold, undone: [] } });
-    });
-    await check(rig.run('service start shop_web'), 0, ['web:1']);
   });
 });
