@@ -48,7 +48,7 @@ export function defineUpdate(command: Command, ctx: Context, kind: FileKind): vo
         ({ Spec: spec }) => (usesVersion(spec, updated.ID) || updated.Services.includes(spec.Name)) && !isJobSpec(spec),
       );
       const stalled = users.filter((one) => isStalled(one) && !updated.Services.includes(one.Spec.Name));
-      // A wait ends by itself unless a dependency has failed.
+      // A wait for a dependency ends by itself, unless that one has failed.
       const stuck = stalled.filter(({ ServiceStatus }) => ServiceStatus?.Held?.HasFailed !== false);
       printWarnings(ctx, { Warnings: stuck.map(describeStall) });
       const unconcerned = await listUnconcerned(client, stalled, { Kind: kind, Name: Spec.Name, ID: updated.ID });
@@ -65,8 +65,8 @@ function describeStall(service: ApiService): string {
   const head = `${Name} has this content already, and its`;
   if (service.UpdateStatus?.State === 'paused')
     return `${head} update stays paused. To resume it, run "tscluster service update ${Name}"`;
-  const held = service.ServiceStatus?.Held;
-  return held === undefined ? `${head} rollback stays paused` : `${head} tasks do not start: ${held.Message}`;
+  const wait = service.ServiceStatus?.Held;
+  return wait === undefined ? `${head} rollback stays paused` : `${head} tasks do not start: ${wait.Message}`;
 }
 
 /**

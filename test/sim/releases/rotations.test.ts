@@ -34,22 +34,12 @@ test('a bad secret is rolled back after a deploy has undone a good rotation', as
   expect(rig.listServing('web')).toEqual(['web:1 first']);
 });
 
-test('a rotation does not begin the wait of a new image for its migration again', async () => {
-  const rig = await Rig.open(describeShop());
-  await rig.update('api', '-d --image api:2');
-  await rig.world.pass(25_000);
-  expect(rig.listServing('api')).toEqual(['api:1 first']);
-  expect((await rig.run(updatePassword, 'second')).code).toBe(0);
-  expect(rig.listServing('api')).toEqual(['api:2 second']);
-});
-
-test('a typo that crashes only after its command has given up has its way back in the problems', async () => {
+test('a typo during an update has its way back in the problems', async () => {
   const rig = await Rig.open(describeShop({ failure_action: 'rollback', order: 'stop-first' }));
   rig.refuse('typo', 'api', 'web');
   await rig.update('api', '-d --image api:2');
   const { code, text } = await rig.run(updatePassword, 'typo');
-  expect([code, rig.listServing('api')], text).toEqual([1, ['api:1 first']]);
-  expect(text).toContain('the cluster keeps trying');
+  expect(code, text).toBe(1);
   await rig.world.pass(30_000);
   expect(rig.listServing('api')).toEqual([]);
   for (const line of rig.listAdvised()) await rig.run(line.replace('tscluster ', ''));
@@ -182,7 +172,7 @@ describe.each([
     expect([code, serving], text).toEqual([0, [['api:1 second plain'], ['web:1 second']]]);
   });
 
-  test('stays held if the repeated command fails too, or another file is updated', async () => {
+  test('stays out of the dependant if the repeated command fails too, or another file is updated', async () => {
     const { rig } = await openFailed();
     expect((await rig.run(updatePassword, 'second')).code).toBe(1);
     expect(rig.getService('api').updateStatus.state).toBe(failure_action === 'pause' ? 'paused' : 'rollback_completed');

@@ -113,18 +113,18 @@ test('stack rollback rolls back a release that was deployed twice, and whose pau
   const rig = await Rig.open(describeShop({}));
   for (const web of ['web:2', 'web:3']) await rig.deploy({ api: 'absent:2', web });
   await rig.run('service stop shop_api');
-  expect((await rig.run('service start shop_api')).text).toContain('"tscluster stack rollback shop"');
+  expect(await start(rig, 'api')).toEqual(['api:1 first']);
   expect((await rig.run('stack rollback shop')).code).toBe(0);
   expect(rig.listRunning()).toEqual(['api:1', 'pg:1', 'web:1']);
 });
 
-test('a rollback to code that has never run starts it, since its own migration has succeeded', async () => {
+test('code that has never run starts, since its own migration has succeeded, and a rollback keeps it', async () => {
   const rig = await Rig.open(describeShop());
   await rig.run('service stop shop_api');
   await rig.deploy({ migrate: 'once:2', api: 'api:2' });
   await rig.deploy({ migrate: 'bad:3', api: 'api:3' });
-  await rig.run('service start shop_api');
-  expect(await rig.run('stack rollback shop')).toMatchObject({ code: 0, started: ['api:2'] });
+  expect(await start(rig, 'api')).toEqual(['api:2 first']);
+  expect(await rig.run('stack rollback shop')).toMatchObject({ code: 0, started: [] });
   expect(rig.listServing('api')).toEqual(['api:2 first']);
 });
 
@@ -137,15 +137,12 @@ test('a start goes on as soon as the task of its dependency is back from a reboo
   expect(await start(rig, 'web')).toEqual(['web:1']);
 });
 
-describe('code stays held', () => {
-  test('whose dependency has failed in the same deploy, until the advised rollback', async () => {
+describe('the old code starts', () => {
+  test('if a dependency has failed in the same deploy', async () => {
     const rig = await Rig.open(describeShop());
     await rig.run('service stop shop_web');
     await rig.deploy({ api: 'bad:2', web: 'web:2' });
-    const { text, ...result } = await rig.run('service start shop_web');
-    expect(result).toEqual({ code: 1, started: [] });
-    await rig.run(/"tscluster (\w+ rollback \w+)"/.exec(text)[1]);
-    expect(rig.listServing('web')).toEqual(['web:1 first']);
+    expect(await start(rig, 'web')).toEqual(['web:1 first']);
   });
 
   test.each(['stack stop shop', 'stack stop -d shop'])('after "%s"', async (stop) => {
@@ -206,10 +203,7 @@ describe('a password that came during the stop', () => {
     rig.refuse('typo', 'api', 'web');
     await rig.run('service stop shop_web');
     for (const password of ['second', 'typo']) await rig.run('secret update shop_pw -', password);
-    const { text, ...result } = await rig.run('service start shop_web');
-    expect(result).toEqual({ code: 1, started: [] });
-    await rig.run(/"tscluster (\w+ rollback \w+)"/.exec(text)[1]);
-    expect(rig.listServing('web')).toEqual(['web:1 second']);
+    expect(await start(rig, 'web')).toEqual(['web:1 second']);
   });
 
   test('is not advised once it has crashed another service', async () => {
@@ -225,7 +219,7 @@ describe('a password that came during the stop', () => {
     expect((await rig.run('service rollback shop_api')).text).toContain('"tscluster service rollback --to 1 shop_api"');
   });
 
-  test('holds no release of a dependant', async () => {
+  test('delays no release of a dependant', async () => {
     const rig = await Rig.open(describeShop());
     await rig.run('service stop shop_api');
     await rig.run('secret update shop_pw -', 'second');

@@ -30,7 +30,8 @@ async function refuse(command: ReturnType<Rig['run']>, reason: string): Promise<
 
 const passTurn = (rig: Rig) => rig.world.pass(30_000);
 const readHistory = (rig: Rig) => rig.read('stack history --format {{.Deploy}}:{{.Outcome}} shop');
-const listPorts = (rig: Rig, key: string) => rig.getService(key).endpoint?.ports.map((port) => port.PublishedPort) ?? [];
+const listPorts = (rig: Rig, key: string) =>
+  rig.getService(key).endpoint?.ports.map((port) => port.PublishedPort) ?? [];
 
 describe('while a write waits', () => {
   test('the service is unchanged, and a new leader makes the write in its turn', async () => {

@@ -3,11 +3,11 @@
  * part of the control API, because a waiting spec reserves nothing, and so meets every check again.
  */
 
-import { findDeploy } from '../../../model/releases/deploys.ts';
 import type { Clock } from '../../../lib/clock.ts';
 import { type ErrorKind, toClusterError } from '../../../lib/errors.ts';
 import { sameSpec } from '../../../model/equal.ts';
 import type { Service } from '../../../model/objects.ts';
+import { findDeploy } from '../../../model/releases/deploys.ts';
 import { isWaiting } from '../../../model/services/next-spec.ts';
 import type { NextSpec } from '../../../model/services/service.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
@@ -21,7 +21,7 @@ import { guardTransaction } from '../../store/guard.ts';
 import type { LeaderLoop, Transaction } from '../../store/port.ts';
 import { failWrite, releaseFirstTasks, writeWaitingRotation, writeWaitingSpec } from '../../writes/next.ts';
 import type { ControlApiOptions } from '../context.ts';
-import { admitLimited } from '../limited.ts';
+import { admitWaitingSpec } from '../limited.ts';
 import { Inquiry, type InquiryOptions } from './inquiry.ts';
 import { refuseLosses } from './left-data.ts';
 import { refuseNewRisks } from './new-risks.ts';
@@ -99,8 +99,8 @@ function recordFailure(tx: Transaction, id: string): void {
 /** Makes the write as whoever has asked for it, or records why it is refused. */
 async function takeTurn(options: TurnsOptions, id: string): Promise<void> {
   const { store } = options;
-  const { next, meta } = store.view.get('service', id) ?? {};
-  if (next === undefined || meta === undefined) return;
+  const { next } = store.view.get('service', id) ?? {};
+  if (next === undefined) return;
   const { spec, limitedTo, records } = next;
   // Another record has made an event of its own, and gets its own turn.
   const findService = (tx: Transaction): Service | undefined => {
@@ -109,8 +109,7 @@ async function takeTurn(options: TurnsOptions, id: string): Promise<void> {
   };
   const inquiry = new Inquiry({ ...options, store: records.by ? attributed(store, records.by) : store }, limitedTo);
   try {
-    if (limitedTo !== undefined && spec !== undefined)
-      await admitLimited(store, limitedTo, 'service.update', { id, spec, version: meta.version });
+    if (limitedTo !== undefined && spec !== undefined) await admitWaitingSpec(store, limitedTo, spec);
     await inquiry.transact((tx) => {
       const service = findService(tx);
       if (service !== undefined && findNextWait(tx, service, tx.now) === undefined) write(tx, inquiry, service, next);
