@@ -81,16 +81,16 @@ describe('a stopped worker starts on the release that the others run', () => {
   });
 });
 
-test('a stopped worker that got its code before the migration does not start without the migration', async () => {
+test('a stopped worker that got its code after the migration had failed starts its old code', async () => {
   const [web, worker] = ['web:1', 'worker:1'].map((image) => describeServer(image, afterMigration));
   const rig = await Rig.open({ migrate: describeMigration(), web, worker });
   await rig.run('service stop shop_worker');
+  await rig.update('migrate', '--image bad:2');
   await rig.update('worker', '-d --image worker:2');
   await rig.update('web', '-d --image web:2');
-  await rig.update('migrate', '--image bad:2');
   await rig.run('service rollback shop_web');
   const { started, text } = await rig.run('service start shop_worker');
-  expect(started, text).not.toContain('worker:2');
+  expect(started.filter((image) => image.startsWith('worker')), text).toEqual(['worker:1']);
 });
 
 describe('after --rollback-on-failure', () => {

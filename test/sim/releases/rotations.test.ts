@@ -141,7 +141,7 @@ describe('a rollback of code gives up the content that has crashed', () => {
     await rig.deploy({ api: 'api:2', web: 'web:2' });
     if (isStopped) await rig.run('service stop shop_web');
     for (const password of ['second', 'typo']) await rig.run(updatePassword, password);
-    expect((await rig.run('stack rollback shop')).text).not.toContain(kept);
+    expect((await rig.run('stack rollback shop')).text).toContain(`shop_api ${givenUp} secret shop_pw`);
     if (isStopped) await rig.run('service start shop_web');
     expect([rig.listServing('api'), rig.listServing('web')]).toEqual([['api:1 second'], ['web:1 second']]);
   });
@@ -181,13 +181,17 @@ describe.each([
     expect(rig.listServing('web')).toEqual(['web:1 first']);
   });
 
-  test.each(['the command', 'its repetition', "the dependant's start"])('is rolled back as %s advises', async (by) => {
+  test('does not keep the dependant from starting', async () => {
+    const { rig } = await openFailed();
+    await rig.run('service stop shop_web');
+    await rig.run('service start -d shop_web');
+    await rig.world.pass(130_000);
+    expect(rig.listServing('web')).toEqual(['web:1 first']);
+  });
+
+  test.each(['the command', 'its repetition'])('is rolled back as %s advises', async (by) => {
     let { rig, text } = await openFailed();
     if (by === 'its repetition') ({ text } = await rig.run(updatePassword, 'second'));
-    if (by.endsWith('start')) {
-      await rig.run('service stop shop_web');
-      ({ text } = await rig.run('service start shop_web'));
-    }
     for (const line of new Set(text.match(/(?<=tscluster )\w+ rollback \w+/g).toSorted())) await rig.run(line);
     const specs = ['api', 'web'].map((key) => rig.readParts(rig.getService(key).spec.TaskTemplate).join(' '));
     expect([...specs, ...rig.listServing('api')]).toEqual(['api:1 first plain', 'web:1 first', 'api:1 first plain']);

@@ -1,4 +1,4 @@
-/** Scaling a service whose code is held, or whose dependency has failed. */
+/** Scaling a service whose update waits, or whose dependency has failed. */
 import { expect, test } from 'vitest';
 import { afterMigration, describeMigratedStack, describeMigration } from './migrated-stack.ts';
 import { describeServer, healthy, Rig } from './rig.ts';
@@ -18,7 +18,7 @@ test.each([
   expect([code, rig.listRunning('web')], text).toEqual([0, ['web:1', 'web:1']]);
 });
 
-test('scaling reports the pause of a held update that begins during its wait, and waits for no deadline', async () => {
+test('scaling reports the pause of an update that begins during its wait, and waits for no deadline', async () => {
   const web = describeServer('web:1', { ...afterMigration, 'x-progress-deadline': '100s' });
   const rig = await Rig.open({ migrate: describeMigration(), web });
   rig.exits.long = [4_500, 0];
@@ -47,14 +47,16 @@ test('a first deploy goes on once the dependency that does not start is scaled t
 });
 
 test.each([
-  ['scaled to 0 under a hold', { migrate: 'bad:2', worker: 'worker:2' }, 'scale shop_worker=0', 'scale shop_worker=1'],
+  ['scaled to 0 after its update was dropped', { migrate: 'bad:2', worker: 'worker:2' }, 'scale shop_worker=0', 'scale shop_worker=1'],
   ['stopped during its pause', { migrate: 'once:2', worker: 'bad:2' }, 'stop shop_worker', 'start shop_worker'],
-])('a rollback brings back the old release of a worker that was %s', async (_, images, turnOff, turnOn) => {
+])('the old release comes back in a worker that was %s', async (_, images, turnOff, turnOn) => {
   const rig = await Rig.open(describeMigratedStack());
   await rig.deploy({ ...images, web: 'web:2' });
   await rig.run(`service ${turnOff}`);
   await rig.world.pass(10_000);
-  expect((await rig.run(`service ${turnOn}`)).text).toContain('"tscluster stack rollback shop"');
+  const { code, text } = await rig.run(`service ${turnOn}`);
+  if (images.worker === 'bad:2') expect(text).toContain('"tscluster stack rollback shop"');
+  else expect([code, rig.listServing('worker')]).toEqual([0, ['worker:1']]);
   await rig.run('stack rollback shop');
   expect(rig.listServing('worker')).toEqual(['worker:1']);
 });

@@ -192,6 +192,15 @@ test('a deploy to a stopped stack takes effect even if the migration is started 
   expect(rig.listRunning()).toEqual(['web:2']);
 });
 
+test('a service that a deploy adds to a stopped stack starts with the stack', async () => {
+  const rig = await open();
+  await rig.run('stack stop shop');
+  rig.services.added = describeServer('added:2', afterMigration);
+  await rig.deploy({ migrate: 'once:2', web: 'web:2' });
+  await succeed(rig.run('stack start shop'));
+  expect(rig.listRunning()).toEqual(['added:2', 'web:2']);
+});
+
 test.each([
   ['another file', 'config update -d shop_site -', 'web:1 second fancy'],
   ['a new image', 'service update -d --no-resolve-image --image web:2 shop_web', 'web:2 second plain'],

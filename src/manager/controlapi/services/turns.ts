@@ -13,7 +13,7 @@ import type { NextSpec } from '../../../model/services/service.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { ChangeEvent } from '../../../model/view.ts';
 import { awaitsFirstTask, listTasks } from '../../../tasks/releases/change.ts';
-import { findNextWait } from '../../../tasks/releases/next.ts';
+import { findNextWait, isFinal } from '../../../tasks/releases/next.ts';
 import { isLive } from '../../../tasks/task.ts';
 import { attributed } from '../../store/attributed.ts';
 import { CommitLoop, type Step } from '../../store/commit-loop.ts';
@@ -59,7 +59,7 @@ export function createTurnsLoop(options: TurnsOptions): LeaderLoop {
       const wait = findNextWait(store.view, service, clock.now());
       alarms.set(id, wait?.until);
       if (wait === undefined) due.push(id);
-      yield wait?.hasFailed ? [id] : undefined;
+      yield isFinal(wait) ? [id] : undefined;
     }
   }
 
@@ -91,7 +91,7 @@ function hasFailedDeploy(keeper: Service | undefined): boolean {
 function recordFailure(tx: Transaction, id: string): void {
   const service = tx.get('service', id);
   const wait = service !== undefined && isWaiting(service) ? findNextWait(tx, service, tx.now) : undefined;
-  if (service === undefined || wait?.hasFailed !== true) return;
+  if (service === undefined || !isFinal(wait)) return;
   const { text, dependency } = wait;
   failWrite(tx, service, dependency === service.spec.Name ? { text } : { text, dependency });
 }
