@@ -161,7 +161,7 @@ test('a deploy whose migration fails exits with 1 and keeps the old tasks', asyn
   };
   expect(await deploy('1', 'true')).toEqual([0, '1']);
   expect(await deploy('2', 'false')).toEqual([1, '1']);
-  expect(await ok('service explain shop_web')).toContain('shop_migrate has to complete first, but has failed');
+  expect(await ok('service explain shop_web')).toContain('shop_migrate comes first, but has failed');
   expect(await deploy('2', 'true')).toEqual([0, '2']);
 });
 

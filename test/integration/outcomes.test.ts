@@ -114,11 +114,13 @@ describe.concurrent('outcomes', () => {
       stdout: expect.stringContaining('runs again'),
     });
     await passes(run(`service scale ${stack}_app=2`));
-    expect((await run(`service history ${stack}_app`)).stdout).toMatch(/x:2 .*held by a migration/);
-    expect((await run(`service run ${stack}_app true`)).stderr).toMatch(/takes revision 2 \(x:2\).*runs revision 1 /);
+    expect((await run(`service history ${stack}_app`)).stdout).toMatch(/x:2 .*dropped/);
+    expect(await run(`service run ${stack}_app true`)).toMatchObject({
+      code: 0,
+      stderr: expect.not.stringContaining('x:2'),
+    });
     await passes(deploy(stack, file('x:3', ['true'])));
-    expect((await run(`service history ${stack}_app`)).stdout).toMatch(/x:2 .*superseded/);
-    expect((await run(`service history ${stack}_app --format json`)).stdout).toContain('"Outcome":"overtaken"');
+    expect((await run(`service history --format {{.Image}} ${stack}_app`)).stdout).toBe('x:3\nx:1\n');
   });
 
   test.each([

@@ -22,13 +22,15 @@ export class WaitingWrite {
   /** The service at the last look, while the write waits. */
   #waiting: ApiService | undefined;
   #isOver = false;
+  /** What lay beside the service at the last look, once the command's own write was made. */
+  #other: ApiService['TsCluster'];
 
   constructor(target: Target) {
     this.#target = target;
   }
 
   see(service: ApiService): WriteState {
-    if (this.#isOver) return made;
+    if (this.#isOver) return this.#followOther(service);
     const { Queued } = service.ServiceStatus ?? {};
     if (Queued !== undefined && !service.Stopped && this.#isOwn(service)) {
       this.#waiting = service;
@@ -36,11 +38,25 @@ export class WaitingWrite {
       return { state: Queued.HasFailed ? 'failed' : 'waits', message: Queued.Message, spec };
     }
     this.#isOver = true;
+    this.#other = service.TsCluster;
     if (this.#target.isStart || service.Stopped) return { ...made, spec: service.Spec };
     if (this.#keepsOldCode(service)) return dropped;
     // A rotation has no spec of its own while it waits.
     const isRotation = this.#waiting !== undefined && this.#waiting.TsCluster?.QueuedSpec === undefined;
     return isRotation ? { ...made, spec: service.Spec } : made;
+  }
+
+  /**
+   * Lets the wait go on with an earlier command's write whose turn has come. That write has taken
+   * over what this command has changed, such as the replicas, so it replaces nothing.
+   */
+  #followOther({ Spec, TsCluster }: ApiService): WriteState {
+    const { QueuedAt, QueuedSpec = Spec } = this.#other ?? {};
+    this.#other = TsCluster;
+    const isEarlier = QueuedAt !== undefined && QueuedAt === this.#target.before?.TsCluster?.QueuedAt;
+    const isMade =
+      isEarlier && TsCluster?.QueuedAt === undefined && sameCode(QueuedSpec.TaskTemplate, Spec.TaskTemplate);
+    return isMade ? { ...made, spec: Spec } : made;
   }
 
   /** Whether the command waits for the write that lies beside the service. */
