@@ -26,7 +26,7 @@ export function chooseRollback(history: readonly ApiRevision[], service: ApiServ
   const [present, ...earlier] = history;
   if (present === undefined) return undefined;
   if (TsCluster?.QueuedSpec !== undefined)
-    return { revision: present.Revision, spec: Spec, effect: 'Cancels the update that has not been made.' };
+    return { revision: present.Revision, spec: Spec, effect: 'Discards the update that was never made.' };
   const last = earlier.find((one) => !isSameRelease(one.Spec, present.Spec));
   if (last === undefined) return undefined;
   const target = followSkip(history, last);

@@ -56,42 +56,46 @@ describe("a stack's rollback gives a failed migration no further attempt", () =>
   });
 });
 
-describe('a rollback that leaves a failed migration running', () => {
+describe('the rollback of one service', () => {
   test.each([
-    ['its only dependant has never run', 'service rollback shop_cron', { cron: cron() }, { cron: 'once:102' }],
+    ['its only dependant has never run', 'cron', { cron: cron() }, { cron: 'once:102' }],
     [
-      'another dependant keeps the release',
-      'service rollback shop_web',
+      'the writes of all dependants were dropped',
+      'web',
       { web: web(), cron: cron() },
       { web: 'web:2', cron: 'once:102' },
     ],
-  ])('names the command that stops it if %s (%s)', async (_, how, dependants, images) => {
+  ])('gives a failed migration no further attempt if %s', async (_, key, dependants, images) => {
     const rig = await Rig.open({ migrate: describeMigration(), ...dependants });
     rig.refuse('once:2', 'migrate');
-    expect(await failAndRollBack(rig, { migrate: 'once:2', ...images }, how)).toMatch(keepsTrying);
+    const text = await failAndRollBack(rig, { migrate: 'once:2', ...images }, `service rollback shop_${key}`);
+    expect(text).not.toMatch(keepsTrying);
+    const completions = recordCompletions(rig);
+    rig.refused.clear();
+    await rig.world.pass(310_000);
+    expect(completions).toEqual(['once:101']);
+  });
+
+  test('names the command that stops a failing migration for which another service still waits', async () => {
+    const migrate = describeMigration({ 'x-progress-deadline': '5m' });
+    const rig = await Rig.open({ migrate, web: web(), cron: cron() });
+    rig.refuse('once:2', 'migrate');
+    await rig.deploy({ migrate: 'once:2', web: 'web:2', cron: 'once:102' }, '-d');
+    await rig.world.pass(3_000);
+    expect((await rig.run('service rollback shop_web')).text).toMatch(keepsTrying);
     expect((await rig.run(stopMigration)).code).toBe(0);
     const completions = recordCompletions(rig);
     rig.refused.clear();
     await rig.world.pass(100_000);
     expect(completions).not.toContain('once:2');
   });
+});
 
-  test('lets a waiting job run again once the stopped migration is fixed and started', async () => {
-    const rig = await Rig.open({ migrate: describeMigration(), cron: cron() });
-    const text = await failAndRollBack(rig, { migrate: 'bad:2', cron: 'once:102' }, 'service rollback shop_cron');
-    expect(text).toContain('The code of shop_cron waits for it');
-    await rig.run(stopMigration);
-    const completions = recordCompletions(rig);
-    await rig.deploy({ migrate: 'once:3' });
-    expect((await rig.run('service start shop_migrate')).code).toBe(0);
-    await rig.world.pass(310_000);
-    expect(completions).toEqual(['once:3', 'once:102']);
-  });
-
+describe('the attempts of a failed migration', () => {
   test.each([
     ['is taken back', {}],
     ['has failed for good', { restart: 'no' }],
-  ])('is not reported for a migration that %s', async (_, migration) => {
+  ])('are not reported if it %s', async (_, migration) => {
     const rig = await Rig.open({ migrate: describeMigration(migration), web: web() });
     const text = await failAndRollBack(rig, { migrate: 'bad:2', web: 'web:2' }, 'stack rollback shop');
     expect(text).not.toContain(stopMigration);
@@ -128,8 +132,9 @@ describe('a rollback during a further attempt of the failed migration', () => {
       expect((await rig.run('stack restart shop')).started).toEqual(['web:1']);
       await rig.run(stopMigration);
       await rig.deploy({ migrate: 'once:3', web: 'web:3' });
-      expect(text).toContain('run "tscluster service start shop_migrate"');
+      expect(text).toContain('deploy a fix, run "tscluster service start shop_migrate", and deploy again');
       await rig.run('service start shop_migrate');
+      expect((await rig.deploy()).code).toBe(0);
       await rig.world.pass(100_000);
       expect([completions, rig.listRunning()]).toEqual([['once:3'], ['web:3']]);
     },
@@ -144,43 +149,6 @@ describe('a rollback during a further attempt of the failed migration', () => {
     await rig.world.pass(100_000);
     expect([code, completions, rig.listRunning()]).toEqual([0, [], ['slow:1', 'web:1']]);
     expect(text).not.toMatch(stillRuns);
-  });
-});
-
-describe('the advice on a migration that a rollback leaves unfinished', () => {
-  test.each(['service start shop_migrate', 'stack start shop', 'stack restart shop'])(
-    'names %s, which starts the stopped migration again',
-    async (line) => {
-      const rig = await Rig.open({ migrate: describeMigration(), cron: cron() });
-      rig.refuse('once:2', 'migrate');
-      const text = await failAndRollBack(rig, { migrate: 'once:2', cron: 'once:102' }, 'service rollback shop_cron');
-      expect(text).toContain(line.replace(/ shop$/, ''));
-      await rig.run(stopMigration);
-      rig.refused.clear();
-      expect((await rig.deploy()).started).not.toContain('once:2');
-      expect((await rig.run(line)).started).toContain('once:2');
-    },
-  );
-
-  test.each([
-    ['has failed', false],
-    ['is stopped', true],
-  ])('lets a job that has never run start, whose migration %s', async (state, isStopped) => {
-    const cron = describeScheduledJob(afterMigration);
-    const rig = await Rig.open({ migrate: describeMigration({ restart: 'no' }), cron });
-    await rig.deploy({ migrate: 'bad:2', cron: 'once:102' });
-    if (isStopped) await rig.run(stopMigration);
-    const { text } = await rig.run('service rollback shop_cron');
-    expect(text).toContain(
-      `Not undone: the migration shop_migrate ${state}, and the code of shop_cron cannot start without it: deploy a working migration`,
-    );
-    expect(text).toMatch(/job scheduled: .*; its next run cannot start: service shop_migrate/);
-    expect([text.includes('--to'), text.includes('service start shop_migrate')]).toEqual([false, isStopped]);
-    const completions = recordCompletions(rig);
-    await rig.deploy({ migrate: 'once:1', cron: 'once:101' });
-    if (isStopped) await rig.run('service start shop_migrate');
-    await rig.world.pass(125_000);
-    expect(completions).toEqual(['once:1', 'once:101']);
   });
 });
 

@@ -62,26 +62,22 @@ describe('after two failed tries', () => {
   });
 });
 
-test.each([
-  ['service restart -d shop_api', 'has failed so far'],
-  ['secret update -d shop_pw -', 'has failed so far'],
-  ['stack start shop', 'stays held'],
-])('"%s" advises the rollback of code that a retried migration holds', async (line, told) => {
-  const services = describeShop({}, true);
-  services.migrate.restart = undefined;
-  const rig = await Rig.open(services);
-  const waysOut = `Deploy a fix, or roll back with "tscluster ${rollback}"`;
-  expect((await rig.deploy({ migrate: 'bad:2', api: 'api:2' })).text).toContain(`shop_api stays held. ${waysOut}`);
-  expect(rig.listAdvised()).toEqual([`tscluster ${rollback}`]);
-  if (line.includes(' start ')) await rig.run('stack stop shop');
-  expect(await rig.run(line, 'second')).toMatchObject({
-    code: 0,
-    text: expect.stringContaining(`${told}. ${waysOut}`),
-  });
-  expect((await rig.run(rollback)).code).toBe(0);
-  await rig.settle(3_000);
-  expect(rig.listRunning()).toEqual(firstRelease);
-});
+test.each(['service restart shop_api', 'secret update shop_pw -', 'stack stop shop'])(
+  'the rollback of a failed migration is still offered after "%s", and brings none of its code',
+  async (line) => {
+    const services = describeShop({}, true);
+    services.migrate.restart = undefined;
+    const rig = await Rig.open(services);
+    expect((await rig.deploy({ migrate: 'bad:2', api: 'api:2' })).text).toContain(`"tscluster ${rollback}"`);
+    expect(rig.listAdvised()).toEqual([`tscluster ${rollback}`]);
+    expect((await rig.run(line, 'second')).code).toBe(0);
+    expect(await rig.read('stack history --format {{.Status}} shop')).toContain('rollback target');
+    expect((await rig.run(rollback)).code).toBe(0);
+    if (line.includes(' stop ')) expect((await rig.run('stack start shop')).code).toBe(0);
+    await rig.settle(3_000);
+    expect(rig.listRunning()).toEqual(firstRelease);
+  },
+);
 
 test('a change by hand that fails is advised its own rollback', async () => {
   const rig = await Rig.open({ web: describeServer('web:1') });
@@ -98,29 +94,20 @@ test.each([
   ['pause', 'service update --no-resolve-image --limit-memory 1G shop_cleanup', []],
   ['rollback', 'service update --no-resolve-image --limit-memory 1G shop_cleanup', []],
 ])(
-  'a job that a failed API (%s) has held runs with a later deploy, and not with "%s"',
+  'a job that has waited for a failed API (%s) runs with a later deploy, and not with "%s"',
   async (failure_action, line, started) => {
     const rig = await Rig.open({ api: describeServer('api:1', {}, { failure_action }), cleanup: cleanup() });
     expect((await rig.deploy({ api: 'absent:2', cleanup: 'once:2' })).text).toContain(rollback);
     expect(await rig.run(rollback)).toEqual({
       code: 0,
       started: [],
-      text: expect.stringContaining('Cancelling job shop_cleanup'),
+      text: expect.stringContaining('Discarding the update of shop_cleanup'),
     });
     if (line.includes(' start ')) await rig.run('stack stop shop');
     expect(await rig.run(line)).toMatchObject({ code: 0, started });
     expect(await rig.deploy({ api: 'api:4' })).toMatchObject({ code: 0, started: ['api:4', 'once:2'] });
   },
 );
-
-test('a cancelled job waits while the services stay off its build', async () => {
-  const build = `@sha256:${'2'.repeat(64)}`;
-  const rig = await Rig.open({ api: describeServer('api:1'), cleanup: cleanup() });
-  await rig.deploy({ api: `bad:2${build}`, cleanup: `once:2${build}` });
-  await rig.run(rollback);
-  expect(await rig.deploy({ api: 'api:1' })).toMatchObject({ code: 0, started: [] });
-  expect((await rig.deploy({ api: `api:2${build}` })).started).toContain('once:2');
-});
 
 test.each([
   ['API', { api: 'absent:2', web: 'web:2' }],
@@ -157,12 +144,44 @@ describe('--rollback-on-failure', () => {
     expect(rig.listRunning('web')).toEqual(['web:1']);
   });
 
-  test('leaves a deploy whose new service only waits', async () => {
+  test('takes a deploy back whose new service fits no node until its deadline', async () => {
     const rig = await Rig.open({ web: describeServer('web:1') });
     rig.services.worker = describeServer('worker:2');
     rig.services.worker.deploy.placement = { constraints: ['node.labels.a==b'] };
-    expect((await rig.deploy({ web: 'web:2' }, flag)).text).toContain('Not rolling back');
-    expect(rig.listRunning('web')).toEqual(['web:2']);
+    expect(await rig.deploy({ web: 'web:2' }, flag)).toMatchObject({ code: 1 });
+    expect(rig.listRunning('web')).toEqual(['web:1']);
+  });
+
+  test('leaves a service that somebody has changed during the deploy', async () => {
+    const rig = await Rig.open({ api: describeServer('api:1'), web: describeServer('web:1') });
+    rig.services.worker = describeServer('bad:2');
+    rig.world.clock.timer(5_000, () => {
+      const { id, meta, spec } = rig.getService('web');
+      const request = { id, version: meta.version, spec: { ...spec, Labels: { ...spec.Labels, team: 'shop' } } };
+      rig.world.run(rig.world.leader().process.manager.backend.call('service.update', request));
+    });
+    const { text } = await rig.deploy({ api: 'api:2', web: 'web:2' }, flag);
+    expect(text).toContain('Not undone: shop_web has been changed again since');
+    expect([rig.listRunning('api'), rig.listRunning('web')]).toEqual([['api:1'], ['web:2']]);
+  });
+
+  test('ends the migration of a deploy that follows one which has served in part', async () => {
+    const rig = await Rig.open({
+      migrate: { image: 'once:1', 'x-progress-deadline': '12s' },
+      api: describeServer('api:1', { depends_on: { migrate: completed } }),
+      web: describeServer('web:1'),
+      side: describeServer('side:1'),
+    });
+    await rig.deploy({ web: 'web:2', side: 'absent:2' });
+    rig.refuse('once:3', 'migrate');
+    const { text } = await rig.deploy({ migrate: 'once:3', api: 'api:3', web: 'web:3', side: 'side:1' }, flag);
+    expect(text).toContain('service by service');
+    rig.refused.clear();
+    await rig.world.pass(60_000);
+    expect(rig.transcript.slice(rig.transcript.findLastIndex((one) => one.includes('exit 1'))).join()).not.toContain(
+      'migrate starts',
+    );
+    expect([rig.listRunning(), rig.getService('api').next]).toEqual([['api:1', 'side:1', 'web:2'], undefined]);
   });
 
   test('lets the running attempt of a migration end that has failed until its deadline', async () => {

@@ -127,7 +127,7 @@ function dropWrite(tx: Transaction, service: Service): string[] {
   if (service.next === undefined || isUnreleased(service)) return [];
   cancelMigrations(tx, service);
   tx.update('service', omitNext(service));
-  return [`the update that ${service.spec.Name} has not made is cancelled`];
+  return [`the update of ${service.spec.Name} was never made, and is discarded`];
 }
 
 /**
