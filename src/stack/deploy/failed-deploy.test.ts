@@ -16,6 +16,7 @@ const change = (name: string, before?: object, after?: object) => ({
 const mount = (more = {}) => ({ Mounts: [{ Type: 'volume', Source: 'data', Target: '/files', ...more }] });
 const routes = (text: string) => ({ routes: text });
 const site = routes('a.test:80');
+const locked = routes('a.test:80,auth=x');
 const published = { Ports: [{ PublishedPort: 8080, TargetPort: 80 }] };
 
 test.each([
@@ -43,6 +44,12 @@ test.each([
     "a path that has come under another's password",
     [change('a', routes('a.test/api:80'), {}), change('b', routes('a.test:80,auth=x'), routes('a.test:80,auth=x'))],
     { a: 'access' },
+  ],
+  ['a handover with its password', [change('a', locked, {}), change('b', {}, locked)], {}],
+  [
+    'a handover that adds a password',
+    [change('a', site, {}), change('b', {}, locked)],
+    { a: 'moved-address', b: 'access' },
   ],
   ['a handover', [change('a', site, {}), change('b', {}, site)], {}],
   ['a handover from a removed service', [change('a', site), change('b', {}, site)], { b: 'moved-address' }],

@@ -77,7 +77,7 @@ describe('the rollback of one service', () => {
   });
 
   test('names the command that stops a failing migration for which another service still waits', async () => {
-    const migrate = describeMigration({ 'x-progress-deadline': '5m' });
+    const migrate = describeMigration({ 'x-progress-deadline': '5m', deploy: { mode: 'replicated-job' } });
     const rig = await Rig.open({ migrate, web: web(), cron: cron() });
     rig.refuse('once:2', 'migrate');
     await rig.deploy({ migrate: 'once:2', web: 'web:2', cron: 'once:102' }, '-d');

@@ -1,5 +1,6 @@
 /** `stack rollback` after failed deploys, judged by the containers that start. */
 import { describe, expect, test } from 'vitest';
+import { routesOf } from '../../../src/model/routes/routing.ts';
 import { completed, describeServer, describeShop, healthy, Rig } from './rig.ts';
 
 const rollback = 'stack rollback shop';
@@ -91,8 +92,8 @@ test.each([
   ['rollback', 'stack start shop', ['api:1']],
   ['pause', 'service update --no-resolve-image --image api:3 shop_api', ['api:3']],
   ['rollback', 'service update --no-resolve-image --image api:3 shop_api', ['api:3']],
-  ['pause', 'service update --no-resolve-image --limit-memory 1G shop_cleanup', []],
-  ['rollback', 'service update --no-resolve-image --limit-memory 1G shop_cleanup', []],
+  ['pause', 'service update --no-resolve-image --limit-memory 1G shop_cleanup', ['once:1']],
+  ['rollback', 'service update --no-resolve-image --limit-memory 1G shop_cleanup', ['once:1']],
 ])(
   'a job that has waited for a failed API (%s) runs with a later deploy, and not with "%s"',
   async (failure_action, line, started) => {
@@ -163,6 +164,25 @@ describe('--rollback-on-failure', () => {
     const { text } = await rig.deploy({ api: 'api:2', web: 'web:2' }, flag);
     expect(text).toContain('Not undone: shop_web has been changed again since');
     expect([rig.listRunning('api'), rig.listRunning('web')]).toEqual([['api:1'], ['web:2']]);
+  });
+
+  test('gives a route back that was handed over before the migration failed', async () => {
+    const routes = [{ host: 'shop.test', port: 80, tls: 'off', allow: ['10.0.0.0/8'] }];
+    const needs = { depends_on: { migrate: completed } };
+    const rig = await Rig.open({
+      migrate: { image: 'once:1', restart: 'no' },
+      api: describeServer('api:1', needs),
+      web: describeServer('web:1', { ...needs, 'x-routes': routes }),
+    });
+    Object.assign(rig.services, {
+      api: describeServer('api:2', { ...needs, 'x-routes': routes }),
+      web: describeServer('web:2', needs),
+    });
+    const { text } = await rig.deploy({ migrate: 'bad:2' }, flag);
+    expect(
+      ['api', 'web'].map((key) => routesOf(rig.getService(key).spec).length),
+      text,
+    ).toEqual([0, 1]);
   });
 
   test('ends the migration of a deploy that follows one which has served in part', async () => {
