@@ -145,7 +145,7 @@ describe.skipIf(!hasPreviousCommit(commitOf['0.9.0']))('a site whose migration h
     expect(await ok(old, 'service ls')).toMatch(/blog_migrate .*cancelled/);
     for (const line of ['stack history blog', 'stack history shop', 'service history shop_site']) await ok(old, line);
     await Promise.all([ok(old, 'secret update blog_pw -', 'two'), expectExit(deploy(old, 'shop', 3), 1)]);
-    await expectExit(old.cli('secret update shop_pw -'.split(' '), 'two'), 1);
+    await expectExit(old.cli('secret update -d shop_pw -'.split(' '), 'two'), 0, 'does not reach the tasks');
     expect(takeStarts()).toEqual(['blog 1 two']);
   });
 
