@@ -31,7 +31,8 @@ export function* findDroppedWrite({ view, now, service }: ServiceFacts): Iterabl
     since: failure.at,
   } as const;
   const back = adviseRollback(view, service, now);
-  const again = `; mend that, and ${stackLabel in spec.Labels ? 'deploy' : `update ${spec.Name}`} again`;
+  const byHand = `update ${spec.Name} ${isNew ? 'with --force' : 'again'}`;
+  const again = `; mend that, and ${stackLabel in spec.Labels ? 'deploy again' : byHand}`;
   if (dependency === undefined) {
     yield { ...found, code: 'update-refused', remedy: back };
   } else if (migrationsOf(spec.Labels).includes(dependency)) {
