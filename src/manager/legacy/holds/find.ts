@@ -1,4 +1,4 @@
-/** Finds the code that an earlier release holds, what it waits for, and what runs meanwhile. Pure. */
+/** Finds the code that an earlier release holds, its cause, and what runs meanwhile. Pure. */
 
 import { defined } from '../../../lib/defined.ts';
 import type { Revision, Service, Task } from '../../../model/objects.ts';
@@ -109,7 +109,7 @@ function hasRunSinceChange(view: ClusterView, service: Service): boolean {
   return listTasks(view, service).some((task) => hasRun(task) && (isLive(task) || endOf(task) > revisedAt(service)));
 }
 
-/** Collects the ids of the migrations that have not succeeded, and that the service's code needs. */
+/** Collects the ids of the unfinished migrations that the service's code needs. */
 function listLackedMigrations(view: ClusterView, service: Service): ReadonlySet<string> {
   if (isPaused(service) || hasCodeBegun(view, service)) return new Set();
   // A service without replicas has no task to show that its code is older than the migration.

@@ -47,7 +47,7 @@ interface OldCancellation extends Cancellation {
   readonly Kept?: readonly KeptCode[];
 }
 
-/** Returns the service's hold, which lasts until the update or the first task of its code begins. */
+/** Returns the service's hold, which lasts until its code's update or first task begins. */
 export function getHold(view: ClusterView, service: OldService): Hold | undefined {
   const { hold, revision = 1, updateStatus, jobStatus } = service;
   if (hold?.revision !== revision || updateStatus !== undefined) return undefined;
