@@ -144,9 +144,15 @@ describe.skipIf(!hasPreviousCommit(commitOf['0.9.0']))('a site whose migration h
     await passLead(first, () => second.start());
     expect(await ok(old, 'service ls')).toMatch(/blog_migrate .*cancelled/);
     for (const line of ['stack history blog', 'stack history shop', 'service history shop_site']) await ok(old, line);
-    await Promise.all([ok(old, 'secret update blog_pw -', 'two'), expectExit(deploy(old, 'shop', 3), 1)]);
+    // Today's client exits by what this leader stores.
+    const shipBlog = async () => {
+      await ok(old, 'secret update blog_pw -', 'two');
+      unlock('blog', 3);
+      await expectExit(deploy(second, 'blog', 3), 0);
+    };
+    await Promise.all([shipBlog(), expectExit(deploy(second, 'shop', 3), 1, 'shop_migrate')]);
     await expectExit(old.cli('secret update -d shop_pw -'.split(' '), 'two'), 0, 'does not reach the tasks');
-    expect(takeStarts()).toEqual(['blog 1 two']);
+    expect(takeStarts()).toEqual(['blog 1 two', 'blog 3 two']);
   });
 
   test('gets a password and a restart after the upgrade, and stays on it when the migration passes', async () => {

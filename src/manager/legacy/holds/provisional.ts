@@ -8,9 +8,11 @@ import { listManagersBehind, waitingUpdatesKind } from '../../../model/kinds.ts'
 import { lookup } from '../../../model/lookup.ts';
 import type { Service } from '../../../model/objects.ts';
 import type { StackHistory } from '../../../model/releases/deploy-record.ts';
+import { findPoint } from '../../../model/releases/deploys.ts';
 import { stackLabel } from '../../../model/services/labels.ts';
 import { isUnreleased } from '../../../model/services/next-spec.ts';
 import type { NextSpec } from '../../../model/services/service.ts';
+import { collectOneTime } from '../../../tasks/releases/deploy-outcome.ts';
 import { revisedAt } from '../../../tasks/releases/migration.ts';
 import { CommitLoop, type CommitLoopOptions } from '../../store/commit-loop.ts';
 import type { LeaderLoop, Transaction } from '../../store/port.ts';
@@ -49,16 +51,29 @@ export function settleIgnored(tx: Transaction, { id }: Service): void {
     : (history !== undefined && step !== undefined && !isPresent) || revisedAt(service) > next.provisionalSince;
   const failure = next.failure ?? { text: 'a manager of an earlier version has led meanwhile', at: tx.now };
   tx.update('service', isReplaced ? omitNext(service) : { ...service, next: { ...next, failure } });
-  if (isPresent) writeHistory(tx, spec.Labels[stackLabel] ?? '', reopen(history));
+  if (history !== undefined && step !== undefined)
+    correctOutcome(tx, spec.Labels[stackLabel] ?? '', history, step.Number);
 }
 
-/** Takes back the outcome `worked`, which 0.9.0 has stored on seeing the old code serve. */
-function reopen(history: StackHistory): StackHistory {
+/**
+ * Takes back that the deploy `number` has worked, or has served in part. 0.9.0 stores that on
+ * seeing the old code serve.
+ */
+function correctOutcome(tx: Transaction, stack: string, history: StackHistory, number: number): void {
+  const hasWrittenServer = (): boolean => {
+    const services = [...tx.servicesOfStack(stack)];
+    const oneTime = collectOneTime(services);
+    const points = services.flatMap((one) => (oneTime.has(one) ? [] : (findPoint(one, number) ?? [])));
+    return points.some(({ isChanged, isWaiting }) => isChanged && !isWaiting);
+  };
   const deploys = history.deploys.map((deploy) => {
     const { outcome, ...open } = deploy;
-    return deploy.number === history.present && outcome?.state === 'worked' ? open : deploy;
+    if (deploy.number !== number || outcome === undefined) return deploy;
+    if (outcome.state === 'worked' && number === history.present) return open;
+    const { isInPart, ...whole } = outcome;
+    return isInPart && !hasWrittenServer() ? { ...deploy, outcome: whole } : deploy;
   });
-  return { ...history, deploys };
+  writeHistory(tx, stack, { ...history, deploys });
 }
 
 /** Makes the provisional records final once every manager reads them. That keeps 0.9.0 out. */
