@@ -68,7 +68,7 @@ describe.concurrent('outcomes', () => {
     await passes(run('stack rollback back'));
     await passes(run('service update --env-add A=1 back_app'));
     expect(await run('service update --image x:2 back_app')).toMatchObject(
-      failure(/has failed.*service logs back_migrate.*service rollback back_app"\n$/s),
+      failure(/back_migrate comes first, but was cancelled.*\(x:1\).*was dropped/s),
     );
   });
 
