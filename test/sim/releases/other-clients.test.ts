@@ -112,7 +112,7 @@ class Stage {
       world.agents.flatMap(({ executor, programs }) =>
         executor
           .running()
-          .flatMap((id) => (/^gate:/.test(nameImage(programs.starts.get(id).task.spec)) ? { executor, id } : [])),
+          .flatMap((id) => (nameImage(programs.starts.get(id).task.spec).startsWith('gate:') ? { executor, id } : [])),
       );
     await world.until(() => (listGates().length > 0 ? undefined : 'the gate runs'), 60_000);
     for (const { executor, id } of listGates()) executor.exit(id, code);
