@@ -1,5 +1,5 @@
 /** The parts of requests that several resources share. */
-import { readsQueueHeader } from '../model/messages/api-types.ts';
+import { readsQueueHeader } from '../model/messages/service-write.ts';
 import type { Call, Transport } from './transport.ts';
 
 /** `{ name: ['web'] }`: values of one key are ORed, keys are ANDed. */

@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from 'vitest';
-import { readsQueueHeader } from '../../model/messages/api-types.ts';
+import { readsQueueHeader } from '../../model/messages/service-write.ts';
 import { filters, TestApi, web } from '../testing/fake-node.ts';
 
 let api: TestApi;

@@ -6,7 +6,8 @@
 
 import type { FastifyRequest } from 'fastify';
 import { sameMode, sameService } from '../../model/equal.ts';
-import { type ApiService, readsQueueHeader } from '../../model/messages/api-types.ts';
+import type { ApiService } from '../../model/messages/api-types.ts';
+import { readsQueueHeader } from '../../model/messages/service-write.ts';
 import type { Service } from '../../model/objects.ts';
 import { isSameRelease, withRestart } from '../../model/releases/update.ts';
 import { withVersions } from '../../model/services/file-versions.ts';
@@ -71,7 +72,7 @@ export function presentStatus(
   return rest;
 }
 
-/** Whether the reader must take none of the service's tasks for one of the spec that it has posted. */
+/** Whether none of the service's tasks has the spec that the reader has posted. */
 export function outdatesTasks(service: Service, reader: Reader): boolean {
   if (reader === 'current' || service.next === undefined || isUnreleased(service)) return false;
   return isWaiting(service) || findLatestFailure(service) !== undefined;

@@ -31,3 +31,9 @@ export interface RegistryAuthUpdate {
   readonly registryAuth?: string;
   readonly registryAuthFrom?: 'spec' | 'previous-spec';
 }
+
+/**
+ * The HTTP header of a client that reads a waiting write from `TsCluster` and `ServiceStatus`. All
+ * others are shown it as an update under way (`api/services/waiting-write.ts`).
+ */
+export const readsQueueHeader = 'x-tscluster-reads-queue';

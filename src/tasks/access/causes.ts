@@ -161,7 +161,7 @@ export function listSuspendingNeeds(view: ClusterView, spec: ServiceSpec, now: n
   });
 }
 
-/** Judges a service's spec, or else the one that waits, which would run what the access writes now. */
+/** Judges a service's spec, or else the waiting one, which would run what the access writes. */
 function judgeService(view: ClusterView, limit: Limit, service: Service): readonly Cause[] {
   const causes = judgeSpec(view, limit, service.spec);
   const waiting = getWaitingSpec(service);
