@@ -90,7 +90,10 @@ test('a stopped worker that got its code after the migration had failed starts i
   await rig.update('web', '-d --image web:2');
   await rig.run('service rollback shop_web');
   const { started, text } = await rig.run('service start shop_worker');
-  expect(started.filter((image) => image.startsWith('worker')), text).toEqual(['worker:1']);
+  expect(
+    started.filter((image) => image.startsWith('worker')),
+    text,
+  ).toEqual(['worker:1']);
 });
 
 describe('after --rollback-on-failure', () => {

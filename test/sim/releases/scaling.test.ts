@@ -47,7 +47,12 @@ test('a first deploy goes on once the dependency that does not start is scaled t
 });
 
 test.each([
-  ['scaled to 0 after its update was dropped', { migrate: 'bad:2', worker: 'worker:2' }, 'scale shop_worker=0', 'scale shop_worker=1'],
+  [
+    'scaled to 0 after its update was dropped',
+    { migrate: 'bad:2', worker: 'worker:2' },
+    'scale shop_worker=0',
+    'scale shop_worker=1',
+  ],
   ['stopped during its pause', { migrate: 'once:2', worker: 'bad:2' }, 'stop shop_worker', 'start shop_worker'],
 ])('the old release comes back in a worker that was %s', async (_, images, turnOff, turnOn) => {
   const rig = await Rig.open(describeMigratedStack());

@@ -1,0 +1,42 @@
+/** What a waiting write may do to data and to pushed images. */
+import { expect, test } from 'vitest';
+import { usersByReference } from '../../../src/tasks/images/cluster-images.ts';
+import { afterMigration, describeMigration } from './migrated-stack.ts';
+import { describeServer, Rig } from './rig.ts';
+
+const mount = (name: string) => ({ Type: 'volume', Source: `shop_${name}`, Target: `/${name}` });
+
+/** Deploys `web:2`, which leaves the volume `files` with the user's consent, and has to wait. */
+async function openWaiting(): Promise<Rig> {
+  const migrate = describeMigration({ restart: 'no' });
+  const web = describeServer('web:1', { ...afterMigration, volumes: ['files:/files'] });
+  const rig = await Rig.open({ migrate, web }, 0, 1, { volumes: { files: {} } });
+  rig.services.web.volumes = undefined;
+  const { code, text } = await rig.deploy({ migrate: 'long:2', web: 'web:2' }, '-d --leave-volume shop_files');
+  expect(code, text).toBe(0);
+  return rig;
+}
+
+test('the consent of the deploy still counts in its turn, and the image has a user meanwhile', async () => {
+  const rig = await openWaiting();
+  expect(usersByReference(rig.store.view).get('web:2')).toEqual(new Set(['shop_web']));
+  await rig.world.pass(45_000);
+  expect(rig.listRunning('web')).toEqual(['web:2']);
+});
+
+test('a volume that the service has got since the plan is not left without consent', async () => {
+  const rig = await openWaiting();
+  // An automatic rollback changes the mounts in this way, past the waiting spec.
+  rig.world.run(
+    rig.store.transact((tx) => {
+      const web = tx.serviceByName('shop_web');
+      const ContainerSpec = { ...web.spec.TaskTemplate.ContainerSpec, Mounts: ['files', 'other'].map(mount) };
+      const spec = { ...web.spec, TaskTemplate: { ...web.spec.TaskTemplate, ContainerSpec } };
+      tx.update('service', { ...web, spec, specVersion: web.specVersion + 1 });
+    }),
+  );
+  await rig.world.pass(45_000);
+  const { text } = rig.getService('web').next?.failure ?? {};
+  expect([rig.listRunning('web'), text]).toEqual([['web:1'], expect.stringContaining('shop_other')]);
+  expect(text).not.toContain('shop_files');
+});
