@@ -205,6 +205,7 @@ test('a failed migration is one problem, and its dependants keep their revision'
   expect(scene.view.serviceByName('shop_api').spec.TaskTemplate.ContainerSpec.Image).toBe('app:1');
   await run('stack rollback shop');
   services.api.image = 'app:1';
+  environment.WORD = 'one';
   await deploy();
   expect(listStarted()).not.toContain('migrate');
 });
