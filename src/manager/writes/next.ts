@@ -4,6 +4,7 @@ import { defined } from '../../lib/defined.ts';
 import { assertMayWait } from '../../model/kinds.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { Service } from '../../model/objects.ts';
+import { noteScaling } from '../../model/releases/revisions.ts';
 import { keepAccessRules } from '../../model/releases/rollback.ts';
 import { isPaused } from '../../model/releases/update.ts';
 import { withVersions } from '../../model/services/file-versions.ts';
@@ -45,19 +46,19 @@ function withoutRecord({ next: _, ...service }: Service): Service {
 /** Gives the service the spec that has waited. `spec` is that one after its checks. */
 export function writeWaitingSpec(tx: Transaction, service: Service, spec: ServiceSpec): void {
   const { records = {}, askedMode } = service.next ?? {};
-  writeSpec(tx, withoutRecord(service), spec, records);
-  if (askedMode !== undefined) recordScaling(tx, service, askedMode);
+  writeSpec(tx, withoutRecord(service), { ...spec, Mode: askedMode ?? spec.Mode }, records);
   if (records.step !== undefined) recordLateStep(tx, lookup(tx, 'service', service.id));
+  if (askedMode !== undefined) repeatScaling(tx, service, spec.Mode);
 }
 
-/** Records a scaling during the wait as one after the write, so that a rollback leaves it. */
-function recordScaling(tx: Transaction, { id, next, scaling: earlier }: Service, askedMode: ServiceMode): void {
-  const service = lookup(tx, 'service', id);
-  const { deployed, revision = 1 } = service;
+/** Makes a scaling during the wait one after the write, so that a rollback leaves it. */
+function repeatScaling(tx: Transaction, { id, scaling, lastSize }: Service, Mode: ServiceMode): void {
+  const written = lookup(tx, 'service', id);
   tx.update('service', {
-    ...service,
-    scaling: { at: tx.now, ...earlier, revision, from: askedMode },
-    ...(next?.records.step && deployed && { deployed: { ...deployed, After: { ...deployed.After, Mode: askedMode } } }),
+    ...written,
+    spec: { ...written.spec, Mode },
+    scaling: noteScaling(written, scaling?.at ?? tx.now, scaling?.by),
+    ...defined({ lastSize }),
   });
 }
 

@@ -5,11 +5,20 @@ import { afterMigration, describeMigration } from './migrated-stack.ts';
 import { describeServer, Rig } from './rig.ts';
 
 const mount = (name: string) => ({ Type: 'volume', Source: `shop_${name}`, Target: `/${name}` });
+const placeOn = (host: string) => ({ placement: { constraints: [`node.hostname==${host}`] } });
+
+/** Lets the turn come while the volumes' node is silent, so that each of them may have files. */
+async function passTurn(rig: Rig): Promise<string> {
+  await rig.world.pass(5_000);
+  await rig.setPower(rig.world.agents[0], false);
+  await rig.world.pass(45_000);
+  return rig.getService('web').spec.TaskTemplate.ContainerSpec.Image;
+}
 
 /** Deploys `web:2`, which leaves the volume `files` with the user's consent, and has to wait. */
 async function openWaiting(): Promise<Rig> {
-  const migrate = describeMigration({ restart: 'no' });
-  const web = describeServer('web:1', { ...afterMigration, volumes: ['files:/files'] });
+  const migrate = describeMigration({ restart: 'no', deploy: placeOn('a2') });
+  const web = describeServer('web:1', { ...afterMigration, volumes: ['files:/files'], deploy: placeOn('a1') });
   const rig = await Rig.open({ migrate, web }, 0, 1, { volumes: { files: {} } });
   rig.services.web.volumes = undefined;
   const { code, text } = await rig.deploy({ migrate: 'long:2', web: 'web:2' }, '-d --leave-volume shop_files');
@@ -20,8 +29,7 @@ async function openWaiting(): Promise<Rig> {
 test('the consent of the deploy still counts in its turn, and the image has a user meanwhile', async () => {
   const rig = await openWaiting();
   expect(usersByReference(rig.store.view).get('web:2')).toEqual(new Set(['shop_web']));
-  await rig.world.pass(45_000);
-  expect(rig.listRunning('web')).toEqual(['web:2']);
+  expect(await passTurn(rig)).toBe('web:2');
 });
 
 test('a volume that the service has got since the plan is not left without consent', async () => {
@@ -35,8 +43,8 @@ test('a volume that the service has got since the plan is not left without conse
       tx.update('service', { ...web, spec, specVersion: web.specVersion + 1 });
     }),
   );
-  await rig.world.pass(45_000);
+  const image = await passTurn(rig);
   const { text } = rig.getService('web').next?.failure ?? {};
-  expect([rig.listRunning('web'), text]).toEqual([['web:1'], expect.stringContaining('shop_other')]);
+  expect([image, text]).toEqual(['web:1', expect.stringContaining('shop_other')]);
   expect(text).not.toContain('shop_files');
 });
