@@ -105,7 +105,15 @@ describe('a new service that depends on others', () => {
     expect(world.running('web')).toEqual([]);
     await world.spec('other', after('db=service_started'));
     expect(world.running('other')).toHaveLength(1);
-    await world.spec('last', after('db=service_completed_successfully'));
+    // The control API gives a new service this record of its migration.
+    const next = { records: {}, at: world.clock.now(), after: [{ name: 'db', revision: 1 }] };
+    const spec = {
+      ...world.store.view.get('service', 'db').spec,
+      Name: 'last',
+      ...after('db=service_completed_successfully'),
+    };
+    await world.store.transact((tx) => tx.create('service', { id: 'last', spec, specVersion: 1, next }));
+    await world.settle();
     expect(why(world, 'last')).toEqual(['service db has to complete first']);
     await world.report(db?.id ?? '', TaskState.running);
     await world.settle();

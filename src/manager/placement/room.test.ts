@@ -113,6 +113,8 @@ describe('a slot on a full node', () => {
     await crash(world, 'db');
     await world.spec('migrate', { TaskTemplate: cpus(2), Mode: { ReplicatedJob: {} } });
     await world.spec('db', { Labels: { 'tscluster.depends-on': 'migrate=service_completed_successfully' } });
+    const next = { records: {}, at: world.clock.now(), after: [{ name: 'migrate', revision: 1 }] };
+    await world.store.transact((tx) => tx.update('service', { ...tx.get('service', 'db'), next }));
     await world.node(nodeId, { Availability: 'active' });
     expect(nodesOf(world, 'migrate')).toEqual([nodeId]);
     await world.report(placed(world, 'migrate')[0]?.id ?? '', TaskState.complete);

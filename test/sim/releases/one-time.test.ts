@@ -80,9 +80,6 @@ test.each([false, true])(
     if (isRolledBack) await rig.run('stack rollback shop');
     const completions = recordCompletions(rig);
     await rig.world.pass(100_000);
-    expect([completions, rig.listRunning('web')], rig.transcript.join('\n')).toEqual([
-      isRolledBack ? [] : ['once:2'],
-      ['web:1'],
-    ]);
+    expect([completions, rig.listRunning('web')], text).toEqual([isRolledBack ? [] : ['once:2'], ['web:1']]);
   },
 );
