@@ -38,7 +38,7 @@ export function getFailedStarts(task: Task): FailedStarts | undefined {
   };
 }
 
-/** Returns the crashes of the task's slot, including its own. A rejected task has run no program. */
+/** Returns the crashes of the task's slot, including its own. A rejected task ran nothing. */
 export function getCrashes(task: Task): Crashes | undefined {
   const { crashes: before, status } = task;
   if (!endedByItself(task) || status.state === TaskState.rejected) return before;

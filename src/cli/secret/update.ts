@@ -70,7 +70,7 @@ function describeStall(service: ApiService): string {
 }
 
 /**
- * Lists the services whose paused or waiting update has nothing to do with this version: they had it
+ * Lists the services whose stalled update has nothing to do with this version: they had it
  * before, and no task has another. Their failure must not fail the command, since a pipeline that
  * writes its secrets first would never get to the deploy that mends them.
  */

@@ -86,8 +86,8 @@ export interface DeployOutcome {
   /** Why the first of them has failed. */
   readonly message?: string;
   /**
-   * Each service that has failed, and then those that were blocked. Up to `failuresMax`. Absent in a
-   * record of 0.9.0.
+   * Each service that has failed, and then those that were blocked. Up to `failuresMax`. Absent in
+   * a record of 0.9.0.
    */
   readonly failures?: readonly DeployFailure[];
   /** How many further services have failed or were blocked. */

@@ -69,7 +69,7 @@ export function judgeCrashes(view: ClusterView, service: Service, now: number, r
 }
 
 /**
- * Returns when an update gives up a running task that owes a port, and listens elsewhere. Undefined:
+ * Returns when an update gives up a task that owes a port, and listens elsewhere. Undefined:
  * only the progress deadline does. The time begins anew with each report of where it listens.
  */
 export function findListenDeadline(task: Task, { spec }: Service): number | undefined {

@@ -2,6 +2,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { RoutesClient } from '../../../src/client/routes.ts';
 import { ServicesClient } from '../../../src/client/services.ts';
+import { ClusterError } from '../../../src/lib/errors.ts';
 import { MemoryExecutor } from '../../../src/worker/executor/memory.ts';
 import { completed, describeServer, describeShop, healthy, Rig } from './rig.ts';
 
@@ -323,4 +324,19 @@ test('against a manager of 0.9.0, whose history has no causes and no flags, the 
   onTestFinished(() => spy.mockRestore());
   expect(await deploy(rig, describeServer('bad:1'))).toMatchObject({ code: 1 });
   expect(await deploy(rig, describeServer('api:1'))).toMatchObject({ code: 0 });
+});
+
+test('a deploy replaces a waiting write whose turn comes between its plan and its step', async () => {
+  const rig = await Rig.open(describeShop());
+  rig.exits.long = [4_000, 0];
+  await rig.deploy({ migrate: 'long:2', api: 'api:2' }, '-d');
+  const { update } = ServicesClient.prototype;
+  // The command repeats a write with this refusal, which lets time pass.
+  const spy = vi.spyOn(ServicesClient.prototype, 'update').mockImplementation(async function (...args) {
+    if (rig.getService('api').next) throw new ClusterError('invalid', 'not yet', { details: { code: 'port_in_use' } });
+    return update.apply(this, args);
+  });
+  onTestFinished(() => spy.mockRestore());
+  const { code, text } = await rig.deploy({ api: 'api:3' });
+  expect([code, rig.listRunning('api'), await readOutcome(rig)], text).toEqual([0, ['api:3'], 'worked']);
 });

@@ -70,7 +70,7 @@ export class WaitingWrite {
     return (before ?? spec) !== undefined && TsCluster?.QueuedAt !== before?.TsCluster?.QueuedAt;
   }
 
-  /** Whether the service still has what the write was to replace. A rollback tells its own story. */
+  /** Whether the service still has what the write was to replace, and no update has begun. */
   #keepsOldCode({ Spec, UpdateStatus }: ApiService): boolean {
     const { before, sent = this.#waiting?.TsCluster?.QueuedSpec } = this.#target;
     const old = this.#waiting ?? before;
