@@ -18,6 +18,7 @@ import { OneWriter } from './leases.ts';
 import type { ManagerHost } from './manager-host.ts';
 import type { ProcessClock } from './process-clock.ts';
 import { Releases } from './releases.ts';
+import { checkWaitingWrites } from './waiting-writes.ts';
 import type { World } from './world.ts';
 
 /**
@@ -98,6 +99,7 @@ export class Checkers {
     this.#doubles.committed(commit.events);
     this.#releases.committed(commit.events, view);
     checkLastServer(this.#world, commit.events, view);
+    checkWaitingWrites(this.#world, commit.events, view);
     this.#oneWriter.committed(commit.events);
     this.#world.files.committed(commit.events);
     this.#world.tokens.committed(commit.events);

@@ -9,12 +9,14 @@ import { Networks } from '../../src/manager/dispatcher/network/index.ts';
 import * as fallback from '../../src/manager/orchestrator/reconcile/fallback.ts';
 import * as replacement from '../../src/manager/orchestrator/reconcile/replacement.ts';
 import * as slots from '../../src/manager/orchestrator/reconcile/slot.ts';
+import * as templates from '../../src/manager/orchestrator/task.ts';
 import * as dataPath from '../../src/model/networks/data-path-order.ts';
 import * as update from '../../src/model/releases/update.ts';
 import * as updateOrder from '../../src/model/releases/update-order.ts';
 import { TaskState } from '../../src/model/task-state.ts';
 import * as affinity from '../../src/scheduler/volumes/affinity.ts';
 import * as proof from '../../src/tasks/releases/awaited-ports.ts';
+import * as turns from '../../src/tasks/releases/next.ts';
 import * as serving from '../../src/tasks/serving.ts';
 import * as home from '../../src/volumes/home.ts';
 import { ClaimGate } from '../../src/worker/agent/volumes/claim-gate.ts';
@@ -28,6 +30,7 @@ const { decideSlot } = slots;
 const { findFallback } = fallback;
 const { hasCarriedOut, lateNodes } = dataPath;
 const { placeByVolumes } = affinity;
+const { templateOf } = templates;
 const Ports = [{ TargetPort: 80, PublishedPort: 7000, Protocol: 'tcp', PublishMode: 'ingress' }] as const;
 
 const web = (version: number, Order: 'stop-first' | 'start-first' = 'stop-first') => ({
@@ -109,6 +112,13 @@ async function crashInPull(run: Run): Promise<void> {
   await run.world.pass(15_000);
 }
 
+/** Gives `web` a release that waits for a migration which no node can take, and then a further replica. */
+async function scaleBehindMigration(run: Run): Promise<void> {
+  await run.put(specOf('migrate', [], ['node.hostname==none'], { Mode: { ReplicatedJob: {} } }), 500);
+  await run.put({ ...web(2), Labels: { 'tscluster.depends-on': 'migrate=service_completed_successfully' } }, 500);
+  await run.put({ ...web(1), Mode: { Replicated: { Replicas: 6 } } }, 2_000);
+}
+
 interface Mutant {
   readonly name: string;
   /** What happens while the product is still whole. */
@@ -127,6 +137,21 @@ const mutants: readonly Mutant[] = [
     complaint:
       order === 'stop-first' ? /completes, but has never accepted/ : /stopped for a release that has never accepted/,
   })),
+  {
+    name: 'a write that is made before its migration has completed',
+    mutate: () => vi.spyOn(turns, 'findNextWait').mockReturnValue(undefined),
+    scenario: scaleBehindMigration,
+    complaint: /web gets registry.example\/web:2 before migrate has completed/,
+  },
+  {
+    name: 'a new replica with the code that waits',
+    mutate: () =>
+      vi
+        .spyOn(templates, 'templateOf')
+        .mockImplementation((one) => templateOf({ ...one, spec: one.next?.spec ?? one.spec })),
+    scenario: scaleBehindMigration,
+    complaint: /web gets a task with registry.example\/web:2, which is not written/,
+  },
   {
     name: 'a drain that waits for no port',
     prepare: (run) => run.put(single('late'), 15_000),

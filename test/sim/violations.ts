@@ -5,6 +5,7 @@ export const invariants = {
   stops: 'a command on a volume stops a task that does not mount it',
   respecs: 'a fault or a command on a volume changes the spec that runs',
   breaks: 'a release that cannot be pulled stops the task before it',
+  ships: 'code goes out before its turn',
   revives: 'a container starts on files that were given up',
   lingers: 'a container stays on files that were given up',
   empties: 'a container starts on an empty folder, although its service has written files',

@@ -408,6 +408,9 @@ export class World {
       const updating = service.updateStatus?.state;
       if (updating === 'updating' || updating === 'rollback_started')
         return `${Name} is being updated${lastError(view, service)}`;
+      // A script may end on a write that waits, but the operator mends whatever it waits for.
+      if (this.operator !== undefined && service.next !== undefined && service.next.failure === undefined)
+        return `a write of ${Name} still waits`;
       if (service.jobStatus !== undefined) {
         const wrong = this.#wrongJob(view, service);
         if (wrong !== undefined) return wrong;

@@ -32,6 +32,7 @@ const blocking = [
   'rollback-paused',
   'migration-failed',
   'dependency-failed',
+  'update-refused',
   'given-up',
   'restarting',
   'crash-loop',
@@ -64,6 +65,7 @@ export class Remedies {
   readonly #commands: Commands;
   readonly #outcomes: Outcomes;
   readonly #rolledBack = new Set<string>();
+  readonly #repeated = new Set<string>();
   /** The advice has doubted that their first run was completed, and the restore has said no. */
   readonly #unsaved = new Set<string>();
   /** The patterns ignore case, which `reworded.test.ts` changes. */
@@ -94,6 +96,7 @@ export class Remedies {
     ],
     [/tscluster service start ([\w-]+)/i, ([name = '']) => this.#start(name)],
     [/tscluster service scale ([\w-]+)=(\d+)/i, ([name = '', count]) => this.#scale(name, Number(count))],
+    [/mend that, and (?:deploy|update \S+) again/i, (_, service) => this.#repeat(service)],
     [/tscluster service rollback/i, (_, service) => this.#rollBack(service)],
     // The logs tell the operator that the release is broken.
     [/tscluster service (?:logs|explain) (\S+)/i, ([name = '']) => this.#commands.services.mend(name)],
@@ -312,8 +315,16 @@ export class Remedies {
     return service !== undefined && this.#commands.services.scale(service, replicas);
   }
 
-  /** Once, because the release before may be broken too. */
+  /** Once, because the write may be dropped again for another reason. */
+  #repeat(service: Service): Promise<unknown> | false {
+    if (this.#repeated.has(service.id)) return false;
+    this.#repeated.add(service.id);
+    return this.#commands.services.repeatDropped(service);
+  }
+
+  /** Once, because the release before may be broken too. To drop a write does not count. */
   #rollBack(service: Service): Promise<unknown> | false {
+    if (service.next?.spec !== undefined) return this.#commands.services.rollBack(service);
     if (this.#rolledBack.has(service.id)) return false;
     this.#rolledBack.add(service.id);
     return this.#commands.services.rollBack(service);

@@ -126,6 +126,13 @@ export class ServiceCommands {
     return (isOver || ContainerSpec.Image === brokenImage) && this.deploy(service);
   }
 
+  /** Mends the dependency on which a write was dropped, and asks for a release with its labels again. */
+  async repeatDropped({ id, next }: Service): Promise<void> {
+    await this.mend(next.failure.dependency ?? '');
+    const service = this.#terminal.view?.get('service', id);
+    if (service !== undefined) await this.deploy(service, false, (next.spec ?? service.spec).Labels);
+  }
+
   async rollBack({ id, meta, spec }: Service): Promise<void> {
     this.#terminal.world.files.recall(spec.Name);
     const request = { id, version: meta.version, spec, rollback: true };
