@@ -72,10 +72,7 @@ describe('the exit code, the history and what runs', () => {
   });
 
   test('a failed release that goes out by itself is found', async () => {
-    vi.spyOn(waits, 'findNextWait').mockImplementation((...question) => {
-      const wait = findNextWait(...question);
-      return wait && { ...wait, hasFailed: false };
-    });
+    vi.spyOn(waits, 'isFinal').mockReturnValue(false);
     const finding = 'agreement: the deploy of step 1 has failed, but web starts web:2 afterwards';
     expect(await find(describeList(lateMigration))).toContain(finding);
   });
