@@ -82,7 +82,7 @@ export function createTurnsLoop(options: TurnsOptions): LeaderLoop {
   return loop;
 }
 
-/** Whether the service has its stack's history, and that says that the present deploy has failed. */
+/** Whether the service has its stack's history, in which the present deploy has failed. */
 function hasFailedDeploy(keeper: Service | undefined): boolean {
   const history = keeper?.stackHistory;
   return history !== undefined && findDeploy(history, history.present)?.outcome?.state === 'failed';
