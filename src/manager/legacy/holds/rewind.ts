@@ -13,7 +13,8 @@ import { registryAuthFor } from '../../../model/services/registry-auth.ts';
 import { isStopped } from '../../../model/services/stopped.ts';
 import type { ServiceMode, ServiceSpec } from '../../../model/spec.ts';
 import { hasBegun, listOutdatedTasks, listTasks } from '../../../tasks/releases/change.ts';
-import { hasRunBefore, migrationsOf, sameCode } from '../../../tasks/releases/migration.ts';
+import { hasDependencies } from '../../../tasks/releases/dependencies.ts';
+import { hasRunBefore, sameCode } from '../../../tasks/releases/migration.ts';
 import { isJob } from '../../../tasks/slot.ts';
 import { isOnNode, isWanted } from '../../../tasks/task.ts';
 import type { Transaction } from '../../store/port.ts';
@@ -136,7 +137,7 @@ export function dropUnmigrated(tx: Transaction, { id }: Service): void {
   const revisions = revisionsOf(tx, id);
   const isUnmigrated = ({ number, spec, trial, outcome }: Revision): boolean =>
     lacking.some(({ revision }) => revision === number) &&
-    migrationsOf(spec.Labels).length > 0 &&
+    hasDependencies(spec.Labels) &&
     trial !== undefined &&
     trial.mayHaveWritten !== true &&
     outcome !== 'paused' &&
