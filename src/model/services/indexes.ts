@@ -34,7 +34,7 @@ function listWaitingKeys(service: Service): readonly string[] {
   if (!isWaiting(service)) return [];
   const { after = [], spec } = service.next ?? {};
   const used = spec === undefined ? [] : listReferences(spec.TaskTemplate);
-  return ['any', ...after.map(({ name }) => `after ${name}`), ...used.map((key) => `uses ${key}`)];
+  return ['any', ...after.map(({ name }) => `after:${name}`), ...used.map((key) => `uses:${key}`)];
 }
 
 function listReferences(task: TaskSpec): readonly string[] {

@@ -29,5 +29,5 @@ export function isUnreleased({ next }: WithNext): boolean {
 
 /** Lists the services whose waiting spec has this secret, config or network id, or this volume. */
 export function listWaitingUsers(view: Pick<ClusterView, 'servicesBy'>, key: string): readonly Service[] {
-  return [...view.servicesBy('waiting', `uses ${key}`)];
+  return [...view.servicesBy('waiting', `uses:${key}`)];
 }

@@ -46,7 +46,7 @@ export function createTurnsLoop(options: TurnsOptions): LeaderLoop {
     if (table === 'node' || table === 'access' || (isJudged && hasFailedDeploy(after))) markAll();
     if (table !== 'service' && table !== 'task') return;
     const name = table === 'service' ? (after ?? before)?.spec.Name : (after ?? before)?.serviceName;
-    for (const { id } of store.view.servicesBy('waiting', `after ${name}`)) marked.add(id);
+    for (const { id } of store.view.servicesBy('waiting', `after:${name}`)) marked.add(id);
     if (table === 'service' && after !== undefined && isWaiting(after)) marked.add(after.id);
   }
 
