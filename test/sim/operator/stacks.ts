@@ -4,7 +4,6 @@
  */
 import { sleep } from '../../../src/lib/clock.ts';
 import type { Service } from '../../../src/model/objects.ts';
-import { withImage } from '../../../src/model/releases/image-pin.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
 import { findStaying, listChangedStores, type ServiceChange } from '../../../src/stack/deploy/failed-deploy.ts';
 import { brokenImage } from './services.ts';
@@ -45,7 +44,10 @@ export class StackCommands {
   async #write(name: string, image: string, Step: number): Promise<ServiceChange | undefined> {
     const service = this.#find(name);
     if (service === undefined) return undefined;
-    const spec = withImage(service.spec, image);
+    // The service may have the broken image already, and the same container would risk no data.
+    const { TaskTemplate } = service.spec;
+    const ContainerSpec = { ...TaskTemplate.ContainerSpec, Image: image, Env: [`DEPLOY=${this.#deploys}`] };
+    const spec = { ...service.spec, TaskTemplate: { ...TaskTemplate, ContainerSpec } };
     const step = { Number: this.#deploys, Step, Next: '', Removed: [] };
     this.#terminal.world.files.recall(name);
     const request = { id: service.id, version: service.meta.version, spec, step };
