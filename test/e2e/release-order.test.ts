@@ -82,10 +82,10 @@ describe.skipIf(lacksPostgres)('a stack with a database and a migration', () => 
   });
 
   if (isAll)
-    test('takes a further deploy without that migration', async () => {
-      for (const key of ['web', 'api', 'worker']) product.compose.services[key].image = 'product:v1';
+    test('takes a further deploy of the release that runs', async () => {
+      for (const key of ['migrate', 'web', 'api', 'worker']) product.compose.services[key].image = 'product:v1';
       product.env.GREETING = 'again';
-      expect(await observe(deploy)).toEqual(workerRestart);
+      expect(await observe(deploy)).toEqual(['migrate began v1', 'migrate ended v1', ...workerRestart]);
       expect(await askApi()).toBe('v1 again');
     });
 
