@@ -62,10 +62,13 @@ export class Programs {
     else this.#clock.timer(habitMs, () => this.#executor.failCheck(id));
   }
 
-  /** Lists the tasks that run, and do not listen. */
-  listSilent(): readonly AssignedTask[] {
+  /** Lists the tasks that run, and do not listen, or not on a port that `listPorts` gives for them. */
+  listSilent(listPorts = (_: AssignedTask): readonly number[] => []): readonly AssignedTask[] {
     const running = this.#executor.running().flatMap((id) => this.starts.get(id) ?? []);
-    return running.flatMap(({ task, listensAt }) => (listensAt > this.#clock.monotonic() ? task : []));
+    const isElsewhere = (task: AssignedTask) => listPorts(task).some((port) => port !== portOf(task));
+    return running.flatMap(({ task, listensAt }) =>
+      listensAt > this.#clock.monotonic() || isElsewhere(task) ? task : [],
+    );
   }
 
   async listListeners(pid: number): Promise<readonly Listener[]> {

@@ -72,8 +72,12 @@ export class Releases {
   /** As `SERVICE.SLOT`: those where a handover rightly waits for a program to listen. */
   listWaitingSlots(): readonly string[] {
     const view = this.#world.leader()?.process?.store.view;
+    const listPorts = ({ serviceId }: Pick<Task, 'serviceId'>) => {
+      const service = view?.get('service', serviceId);
+      return service === undefined ? [] : listRoutedPorts(service.spec);
+    };
     return this.#world.agents
-      .flatMap(({ programs }) => programs.listSilent())
+      .flatMap(({ programs }) => programs.listSilent(listPorts))
       .flatMap(({ id, serviceId }) => {
         const task = view?.get('task', id);
         if (task?.handover !== 'start-first' || !isWanted(task)) return [];

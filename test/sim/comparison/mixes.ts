@@ -2,7 +2,7 @@
  * Finds the rollbacks that leave a stack on a mix of releases without saying so. It reads the list
  * and one build's ending, and never the stack's history.
  */
-import type { Action, Ending, List, Outcome, Rollback } from './list.ts';
+import type { Command, Ending, List, Outcome, Rollback } from './list.ts';
 
 /** The image of each service. */
 type Release = Outcome['images'];
@@ -14,12 +14,12 @@ const otherTopics =
 /** The command has changed nothing, or says that it ends on no single deploy. */
 const namesMix = /^Not rolling back|nothing was rolled back|^Not undone: deploy \d+ has served only in part/;
 
-function isByHand(action: Action): boolean {
-  return action.does === 'update' || action.line?.startsWith('service rollback') === true;
+function isByHand({ line }: Command): boolean {
+  return /^service (update|rollback)/.test(line);
 }
 
-function asksForCode(action: Action): boolean {
-  return action.does === 'deploy' || isByHand(action);
+function asksForCode(command: Command): boolean {
+  return command.file !== undefined || isByHand(command);
 }
 
 /** Lists the images of the first file, and of the file after each step up to `at`. */
@@ -43,7 +43,7 @@ function isApart({ told }: Rollback, key: string): boolean {
  * The services that the step's rollback names as apart may have what they had before a deploy.
  */
 function listReleases(list: List, { outcomes }: Ending, at: number): Release[] {
-  const byHand = outcomes.slice(0, at).filter((_, earlier) => list.steps[earlier].actions.some(isByHand));
+  const byHand = outcomes.slice(0, at).filter(({ commands }) => commands.some(isByHand));
   const asked = [...listFiles(list, at), ...byHand.map(({ images }) => images)];
   const apart = outcomes
     .slice(0, at)
@@ -79,11 +79,13 @@ function hasRelease(outcome: Outcome, rollback: Rollback, release: Release, must
  * the next request for code or the next rollback.
  */
 export function listMixes(list: List, ending: Ending): number[] {
-  return ending.outcomes.flatMap(({ code, rollback }, at) => {
+  return ending.outcomes.flatMap(({ code, rollback, commands }, at) => {
+    // The advice of the rollback has led on to that of a service.
+    if (commands.some(isByHand)) return [];
     if (rollback === undefined || rollback.told.some((line) => namesMix.test(line))) return [];
     const releases = listReleases(list, ending, at);
     for (const [later, outcome] of [...ending.outcomes.entries()].slice(at)) {
-      if (later > at && (outcome.rollback !== undefined || list.steps[later].actions.some(asksForCode))) break;
+      if (later > at && (outcome.rollback !== undefined || outcome.commands.some(asksForCode))) break;
       // A command that has failed has named the services that it could not move.
       if (!releases.some((release) => hasRelease(outcome, rollback, release, code === 0))) return [later];
     }
