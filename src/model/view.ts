@@ -5,7 +5,7 @@ import type { Cluster, Config, Network, Node, Secret, Service, TableName, Tables
  * depend on. That of `port` is a published port such as `tcp/80`, that of `host` the host of a
  * route, and that of `history` the stack whose history they keep. The key of `template` is the type
  * of a mount whose source is a template. `data` has those with data, by `listKinKeys`. `waiting`
- * has those with a waiting write, by `any`, `after NAME` of each awaited service, and `uses KEY`
+ * has those with a waiting write, by `any`, `after:NAME` of each awaited service, and `uses:KEY`
  * with the ids of its secrets, configs and networks and the names of its volumes.
  */
 export type ServiceIndex = 'dependency' | 'port' | 'host' | 'history' | 'data' | 'template' | 'waiting';

@@ -6,9 +6,10 @@ import { confirm, isInteractive } from '../confirm.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { createWarner } from '../output/warnings.ts';
-import { isStalled, type Target } from '../service/wait/outcome.ts';
+import { isStalled } from '../service/wait/outcome.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from '../service/wait/progress.ts';
 import { withStatus } from '../service/wait/read-services.ts';
+import type { Target } from '../service/wait/target.ts';
 
 interface Options extends WaitOptions {
   readonly all?: true;

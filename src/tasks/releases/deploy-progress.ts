@@ -1,6 +1,7 @@
 /** How far one service has come with a deploy, whatever the other services do. Pure. */
 
 import { effectiveUpdateConfig, replicasOf } from '../../model/defaults.ts';
+import { sameCode } from '../../model/equal.ts';
 import type { Revision, Service, Task } from '../../model/objects.ts';
 import type { DeployRecord } from '../../model/releases/deploy-record.ts';
 import { findPoint } from '../../model/releases/deploys.ts';
@@ -18,7 +19,7 @@ import { isUpToDate } from '../up-to-date.ts';
 import { measureRunMs } from '../work-duration.ts';
 import { listOutdatedTasks, listTasks } from './change.ts';
 import { isOff } from './dependencies.ts';
-import { isCancelled, isMigration, sameCode } from './migration.ts';
+import { isCancelled, isMigration } from './migration.ts';
 import { findNextWait } from './next.ts';
 import { findReleaseWait, hasMissedDeadline } from './order.ts';
 import { sameRelease } from './rotation.ts';

@@ -7,7 +7,8 @@ import type { ApiService } from '../../../client/index.ts';
 import { capitalize, printable } from '../../../lib/text.ts';
 import { problemsIn } from '../../../model/problem.ts';
 import type { Context } from '../../context.ts';
-import type { Outcome, Target } from './outcome.ts';
+import type { Outcome } from './outcome.ts';
+import type { Target } from './target.ts';
 
 export class FirstStarts {
   /** The names of the databases that have failed this way. */

@@ -1,10 +1,9 @@
 /** Follows a command's write that waits beside its service, until the leader makes or drops it. */
 
 import type { ApiService } from '../../../client/index.ts';
-import { sameTaskSpec } from '../../../model/equal.ts';
+import { sameCode, sameTaskSpec } from '../../../model/equal.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import { sameCode } from '../../../tasks/releases/migration.ts';
-import type { Target } from './outcome.ts';
+import type { Target } from './target.ts';
 
 export interface WriteState {
   /** `failed`: the leader has given the write up. `dropped`: another command has taken it away. */

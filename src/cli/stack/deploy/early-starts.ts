@@ -6,7 +6,7 @@ import { listed } from '../../../lib/listed.ts';
 import { ownLabels } from '../../../model/services/labels.ts';
 import type { Context } from '../../context.ts';
 import { printWarnings } from '../../output/warnings.ts';
-import type { Target } from '../../service/wait/outcome.ts';
+import type { Target } from '../../service/wait/target.ts';
 
 /**
  * Warns of each service that the deploy has added, and that runs although a required dependency is

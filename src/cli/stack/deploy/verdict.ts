@@ -6,8 +6,8 @@ import type { Context } from '../../context.ts';
 import { exitCodes } from '../../failure.ts';
 import { printClosedRoutes } from '../../route/announce.ts';
 import { type DeployJudge, type DeployState, overtakenText } from '../../service/wait/deploy-state.ts';
-import type { Target } from '../../service/wait/outcome.ts';
 import type { WaitOptions } from '../../service/wait/progress.ts';
+import type { Target } from '../../service/wait/target.ts';
 import { describeWayBack } from '../../service/wait/ways-out.ts';
 import { hasEndedBy, type TimeLimit, waitUntil } from '../../waiting.ts';
 

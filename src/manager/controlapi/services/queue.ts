@@ -6,7 +6,7 @@
 import { defined } from '../../../lib/defined.ts';
 import { ClusterError } from '../../../lib/errors.ts';
 import { listed } from '../../../lib/listed.ts';
-import { sameMode } from '../../../model/equal.ts';
+import { sameCode, sameMode } from '../../../model/equal.ts';
 import { assertMayWait, mayWait } from '../../../model/kinds.ts';
 import { lookup } from '../../../model/lookup.ts';
 import type { ControlRequest } from '../../../model/messages/control.ts';
@@ -21,7 +21,6 @@ import type { AwaitedChange, NextSpec, WriteRecords } from '../../../model/servi
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { runsOnce } from '../../../tasks/releases/change.ts';
 import { isRun } from '../../../tasks/releases/dependencies.ts';
-import { sameCode } from '../../../tasks/releases/migration.ts';
 import { type AskedWrite, isInDeploy, listExpectedChanges, listOpenChanges } from '../../../tasks/releases/next.ts';
 import type { Transaction } from '../../store/port.ts';
 import { queueWrite, writeWaitingRotation } from '../../writes/next.ts';

@@ -3,6 +3,7 @@
  * only beside a manager of 0.9.0, where nothing may wait: delete this file when `oldestPeer` rises.
  */
 
+import { sameCode } from '../../../model/equal.ts';
 import { assertMayWait, mayWait } from '../../../model/kinds.ts';
 import type { PlanRequest } from '../../../model/messages/control.ts';
 import type { Service } from '../../../model/objects.ts';
@@ -12,7 +13,6 @@ import type { ClusterView } from '../../../model/view.ts';
 import { completionOf } from '../../../tasks/outcome.ts';
 import { runsOnce } from '../../../tasks/releases/change.ts';
 import { listDependencies } from '../../../tasks/releases/dependencies.ts';
-import { sameCode } from '../../../tasks/releases/migration.ts';
 import { listOpenChanges, noteChange } from '../../../tasks/releases/next.ts';
 import { isJob } from '../../../tasks/slot.ts';
 import type { Transaction } from '../../store/port.ts';

@@ -1,6 +1,7 @@
 /** Finds the code that an earlier release holds, its cause, and what runs meanwhile. Pure. */
 
 import { defined } from '../../../lib/defined.ts';
+import { sameCode } from '../../../model/equal.ts';
 import type { Revision, Service, Task } from '../../../model/objects.ts';
 import { findDeploy, listLineage } from '../../../model/releases/deploys.ts';
 import { revisionsOf } from '../../../model/releases/revisions.ts';
@@ -23,7 +24,7 @@ import {
   putDependenciesFirst,
 } from '../../../tasks/releases/dependencies.ts';
 import { findDeployedRevision } from '../../../tasks/releases/deploy-progress.ts';
-import { hasRun, isCancelled, isRolledBack, revisedAt, sameCode } from '../../../tasks/releases/migration.ts';
+import { hasRun, isCancelled, isRolledBack, revisedAt } from '../../../tasks/releases/migration.ts';
 import { listOpenChanges } from '../../../tasks/releases/next.ts';
 import { sameRelease } from '../../../tasks/releases/rotation.ts';
 import { getTrial, judgeRevisions } from '../../../tasks/releases/trial.ts';

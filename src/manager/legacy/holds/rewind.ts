@@ -1,7 +1,7 @@
 /** Gives a held service the revision that runs, as if the held specs had never been written. */
 
 import { defined, nonEmpty } from '../../../lib/defined.ts';
-import { sameEndpoint } from '../../../model/equal.ts';
+import { sameCode, sameEndpoint } from '../../../model/equal.ts';
 import { lookup } from '../../../model/lookup.ts';
 import type { Revision, Service, Task } from '../../../model/objects.ts';
 import { findPoint } from '../../../model/releases/deploys.ts';
@@ -14,7 +14,7 @@ import { isStopped } from '../../../model/services/stopped.ts';
 import type { ServiceMode, ServiceSpec } from '../../../model/spec.ts';
 import { hasBegun, listOutdatedTasks, listTasks } from '../../../tasks/releases/change.ts';
 import { hasDependencies } from '../../../tasks/releases/dependencies.ts';
-import { hasRunBefore, sameCode } from '../../../tasks/releases/migration.ts';
+import { hasRunBefore } from '../../../tasks/releases/migration.ts';
 import { isJob } from '../../../tasks/slot.ts';
 import { isOnNode, isWanted } from '../../../tasks/task.ts';
 import type { Transaction } from '../../store/port.ts';
