@@ -19,9 +19,13 @@ export function rewordState(text: string): string {
   return text.replace('taken back', 'cancelled').replace('overtaken', 'superseded');
 }
 
-/** Returns what the service's next update waits for, or else its tasks. */
+/**
+ * Returns what the service's next update waits for, or else its tasks. A wait for a start ends a
+ * command, but has not failed.
+ */
 export function getWait({ ServiceStatus }: ApiService): NonNullable<ApiService['ServiceStatus']>['Queued'] {
-  return ServiceStatus?.Queued ?? ServiceStatus?.Held;
+  const wait = ServiceStatus?.Queued ?? ServiceStatus?.Held;
+  return wait?.NeedsStart ? { ...wait, HasFailed: false } : wait;
 }
 
 /** Names the state of the service's last update. Returns an empty string if that has completed. */

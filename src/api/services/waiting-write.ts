@@ -20,6 +20,7 @@ import { completionOf } from '../../tasks/outcome.ts';
 import { hasWorked, runsOnce } from '../../tasks/releases/change.ts';
 import { revisedAt } from '../../tasks/releases/migration.ts';
 import { findTurn } from '../../tasks/releases/turn.ts';
+import { findWrite, isFromDockersClient } from './commands.ts';
 
 /** `current`: our own client, which is shown the service as it is stored. */
 export type Reader = 'current' | 'docker' | 'other';
@@ -27,10 +28,6 @@ export type Reader = 'current' | 'docker' | 'other';
 export function identifyReader(request: FastifyRequest): Reader {
   if (request.headers[readsQueueHeader] !== undefined) return 'current';
   return isFromDockersClient(request) ? 'docker' : 'other';
-}
-
-export function isFromDockersClient({ headers }: FastifyRequest): boolean {
-  return headers['user-agent']?.startsWith('Docker-Client/') === true;
 }
 
 /** Returns the spec that the waiting write would give the service. */
@@ -59,6 +56,23 @@ export function presentService(view: ClusterView, service: Service, reader: Read
   if (failure === undefined) return service;
   const message = `the update was dropped: ${failure.text}`;
   return { ...service, updateStatus: { state: 'paused', startedAt: next?.at ?? failure.at, message } };
+}
+
+/**
+ * Returns the service as it is shown to the command of Docker's client that waits for its write.
+ * Only that command may see this, since any other would post it back, or fail for no reason.
+ */
+export function presentToWriter(request: FastifyRequest, seen: Service): Service {
+  const { spec, droppedWrites = 0 } = seen;
+  const write = findWrite(request, spec.Name);
+  if (write?.droppedWrites === undefined) return seen;
+  if (droppedWrites > write.droppedWrites) {
+    const message = 'the update was dropped: somebody has rolled it back or replaced it';
+    return { ...seen, updateStatus: { state: 'paused', startedAt: revisedAt(seen), message } };
+  }
+  // The client ends its wait when as many new tasks run as the spec asks for, even if that is none.
+  const asksForNone = isWaiting(seen) && spec.Mode.Replicated?.Replicas === 0;
+  return asksForNone ? { ...seen, spec: { ...spec, Mode: { Replicated: { Replicas: 1 } } } } : seen;
 }
 
 /** Leaves out what would end the reader's wait, but concerns the spec that it is not shown. */

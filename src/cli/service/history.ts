@@ -86,7 +86,7 @@ function listQueuedRow({ Spec, TsCluster, ServiceStatus }: ApiService, describeC
     Since: new Date(QueuedAt).toISOString(),
     Spec: QueuedSpec,
     ...defined({ By: QueuedBy }),
-    Outcome: ServiceStatus?.Queued?.HasFailed ? 'dropped' : 'waiting',
+    Outcome: ServiceStatus?.Queued?.HasFailed && !ServiceStatus.Queued.NeedsStart ? 'dropped' : 'waiting',
     isCurrent: false,
     changes: describeChanges(Spec, QueuedSpec),
   };

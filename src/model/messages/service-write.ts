@@ -21,6 +21,8 @@ export interface DeployRecords {
    * keys of the records of removed services that it ends.
    */
   readonly leaves?: readonly string[];
+  /** The spec's migrations that the same command of Docker's client has written before. */
+  readonly sent?: readonly string[];
 }
 
 export interface RegistryAuthUpdate {

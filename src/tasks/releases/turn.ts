@@ -8,6 +8,8 @@ import { findNextWait } from './next.ts';
 export interface Turn extends StartWait {
   /** Absent: the write is due, or was itself refused. */
   readonly dependency?: string;
+  /** The write is not dropped, even if `hasFailed` ends a command's wait: a start lets it go on. */
+  readonly needsStart?: true;
 }
 
 /**

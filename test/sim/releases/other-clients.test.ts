@@ -10,6 +10,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { createApi } from '../../../src/api/index.ts';
 import { FakeNode } from '../../../src/api/testing/fake-node.ts';
 import { silentLog } from '../../../src/lib/log.ts';
+import { replicasOf } from '../../../src/model/defaults.ts';
 import { execute } from '../../e2e/hosts.ts';
 import { hasPreviousCommit, lastRelease, previousProgram } from '../../e2e/previous-version.ts';
 import { dockerClients } from '../../support/docker-client.ts';
@@ -46,8 +47,6 @@ class Stage {
 
   static async open(program: readonly string[], services: object = describeStack('once:1', 'api:1')): Promise<Stage> {
     const stage = new Stage(await Rig.open(services), program);
-    // A migration of the last half minute would count as part of Docker's next deploy.
-    await stage.rig.world.pass(31_000);
     const { name, process } = stage.rig.world.leader();
     const info = { ...new FakeNode().info(), nodeId: name, hostname: name };
     const { backend } = process.manager;
@@ -152,7 +151,33 @@ describe.for(clients)('$name', ({ name, isThere, find }) => {
     expect(ending, ending.text).toMatchObject({ code, running: [image] });
   });
 
+  withClient('fails if somebody rolls its waiting write back', async () => {
+    const stage = await Stage.open(await find());
+    await stage.migrate();
+    const rollBack = () => stage.rig.run('service rollback -d shop_api');
+    const ending = await stage.run(`${update} --image api:2 shop_api`, rollBack);
+    expect(ending, ending.text).toMatchObject({ code: 1, running: ['api:1'] });
+  });
+
   if (!hasAllCases) return;
+
+  withClient('rolls a waiting write back itself', async () => {
+    const stage = await Stage.open(await find());
+    await stage.migrate();
+    await stage.rig.update('api', '-d --image api:2');
+    const ending = await stage.run('service rollback shop_api');
+    expect([ending.code, stage.rig.getService('api').next], ending.text).toEqual([0, undefined]);
+  });
+
+  withClient.each([
+    ['passes', 0, 0],
+    ['fails', 1, 1],
+  ])('waits with a spec of no replicas for a migration that %s', async (_, code, replicas) => {
+    const stage = await Stage.open(await find());
+    await stage.migrate();
+    const ending = await stage.run(`${update} --image api:2 --replicas 0 shop_api`, () => stage.endGate(code));
+    expect([ending.code, replicasOf(stage.rig.getService('api').spec)], ending.text).toEqual([code, replicas]);
+  });
 
   withClient.each(outcomes)('waits for a new service whose migration %s', async (_, code) => {
     const stage = await Stage.open(await find());
@@ -209,6 +234,45 @@ describe.for(clients)('$name', ({ name, isThere, find }) => {
     const ending = await stage.run(`${update} --image once:2 shop_seed`, () => stage.endGate(0));
     expect(ending.code, ending.text).toBe(0);
     expect(stage.rig.transcript.join('\n')).toContain('seed starts once:2');
+  });
+});
+
+// A file of one service stands for the random order in which Docker's client sends a stack.
+describe.skipIf(!clients.at(-2).isThere)("Docker's deploy sends new code before its migration", () => {
+  const open = async () => Stage.open(await clients.at(-2).find());
+  const send = async (stage: Stage, services: object, thenMs: number) => {
+    const { code, text } = await stage.deploy(services, undefined, '--detach=true');
+    expect(code, text).toBe(0);
+    await stage.rig.world.pass(thenMs);
+  };
+
+  test.each([
+    ['api', 'once:1', ['api:1']],
+    ['worker', 'long:1', []],
+  ])('%s waits for it, although the deploy before has just run %s', async (key, earlier, running) => {
+    const stage = await open();
+    const { rig } = stage;
+    rig.exits.long = [4_000, 0];
+    const { migrate, api } = describeStack('gate:2', `${key}:2`);
+    await send(stage, { migrate: { ...migrate, image: earlier } }, 2_000);
+    await send(stage, { [key]: api }, 8_000);
+    await send(stage, { migrate }, 2_000);
+    expect(rig.listRunning(key)).toEqual(running);
+    await stage.endGate(0);
+    await rig.world.pass(8_000);
+    expect(rig.listRunning(key)).toEqual([`${key}:2`]);
+  });
+
+  test('it starts after half a minute if none follows, and at once if the same deploy has sent it', async () => {
+    const stage = await open();
+    await send(stage, { api: describeStack('once:1', 'api:2').api }, 20_000);
+    expect(stage.rig.listRunning('api')).toEqual(['api:1']);
+    await stage.rig.world.pass(20_000);
+    expect(stage.rig.listRunning('api')).toEqual(['api:2']);
+    for (let tag = 3; tag < 8; tag++) {
+      await send(stage, describeStack(`once:${tag}`, `api:${tag}`), 10_000);
+      expect(stage.rig.listRunning('api')).toEqual([`api:${tag}`]);
+    }
   });
 });
 

@@ -1,8 +1,8 @@
 /** The write that waits beside its service: what it waits for, and what may happen meanwhile. */
 import { describe, expect, test } from 'vitest';
-import { routesOf } from '../../../src/model/routes/routing.ts';
+import { clusterRoutes, routesOf } from '../../../src/model/routes/routing.ts';
 import { afterMigration, describeMigration, recordCompletions } from './migrated-stack.ts';
-import { describeServer, healthy, Rig, type RigOptions } from './rig.ts';
+import { describeServer, healthy, nameImage, Rig, type RigOptions } from './rig.ts';
 
 /** Opens a migration, and `web` with these further keys. */
 async function open(web: object = {}, others: object = {}, options: RigOptions = {}): Promise<Rig> {
@@ -32,6 +32,11 @@ const passTurn = (rig: Rig) => rig.world.pass(30_000);
 const readHistory = (rig: Rig) => rig.read('stack history --format {{.Deploy}}:{{.Outcome}} shop');
 const listPorts = (rig: Rig, key: string) =>
   rig.getService(key).endpoint?.ports.map((port) => port.PublishedPort) ?? [];
+
+const listServed = (rig: Rig) =>
+  clusterRoutes(rig.store.view)
+    .map(({ service, route }) => `${route.host} ${service.spec.Name} ${route.allow ?? ''}`)
+    .sort();
 
 describe('while a write waits', () => {
   test('the service is unchanged, and a new leader makes the write in its turn', async () => {
@@ -98,8 +103,58 @@ describe('while a write waits', () => {
     Object.assign(rig.services[taker], addresses);
     expect((await rig.deploy({ migrate: 'bad:2', web: 'web:2' })).code).toBe(1);
     expect([listPorts(rig, giver), listPorts(rig, taker)]).toEqual([[], [8080]]);
-    expect(routesOf(rig.getService(taker).spec)).toMatchObject([{ host: 'a.test' }]);
+    expect([giver, taker].map((key) => routesOf(rig.getService(key).spec))).toMatchObject([[], [{ host: 'a.test' }]]);
     expect(rig.listRunning('web')).toEqual(['web:1']);
+    await succeed(rig.run('stack rollback shop'));
+    expect([giver, taker].map((key) => routesOf(rig.getService(key).spec))).toMatchObject([[{ host: 'a.test' }], []]);
+  });
+
+  test('old code that takes a route over keeps its rules of access', async () => {
+    const other = describeServer('other:1', { 'x-routes': ['a.test:80,tls=off,allow=10.0.0.0/8'] });
+    const rig = await open({ 'x-routes': ['b.test:80,tls=off,allow=10.1.0.0/16'] }, { other });
+    rig.services.other['x-routes'] = undefined;
+    rig.services.web['x-routes'] = ['a.test:80,tls=off', 'b.test:80,tls=off'];
+    await rig.deploy({ migrate: 'bad:2', web: 'web:2' });
+    expect(listServed(rig)).toEqual(['a.test shop_web 10.0.0.0/8', 'b.test shop_web 10.1.0.0/16']);
+    await succeed(rig.deploy({ migrate: 'once:3' }));
+    expect(listServed(rig)).toEqual(['a.test shop_web ', 'b.test shop_web ']);
+  });
+
+  test('a route stays served, by its new rules, while the new service that takes it may not start', async () => {
+    const rig = await open({ 'x-routes': ['a.test:80,tls=off'] });
+    rig.services.web['x-routes'] = undefined;
+    const routes = { 'x-routes': ['a.test:80,tls=off,allow=10.0.0.0/8'] };
+    rig.services.added = describeServer('added:1', { ...afterMigration, ...routes });
+    await rig.deploy({ migrate: 'bad:2', web: 'web:2' });
+    expect(listServed(rig)).toEqual(['a.test shop_web 10.0.0.0/8']);
+    await succeed(rig.run('service restart shop_web'));
+    await succeed(rig.deploy({ migrate: 'once:3' }));
+    expect(listServed(rig)).toEqual(['a.test shop_added 10.0.0.0/8']);
+  });
+
+  test('a route between two services that wait for the same moves with their new code', async () => {
+    const other = describeServer('other:1', { ...afterMigration, 'x-routes': ['a.test:80,tls=off'] });
+    const rig = await open({}, { other });
+    for (const [giver, taker, tag] of [
+      ['other', 'web', 2],
+      ['web', 'other', 3],
+    ]) {
+      rig.services[giver]['x-routes'] = undefined;
+      rig.services[taker]['x-routes'] = [`a.test:80,tls=off,allow=10.${tag}.0.0/16`];
+      await rig.deploy({ migrate: `bad:${tag}`, web: `web:${tag}`, other: `other:${tag}` });
+      expect(listServed(rig)).toEqual([`a.test shop_${giver} 10.${tag}.0.0/16`]);
+      await succeed(rig.deploy({ migrate: `once:${tag}` }));
+      expect(listServed(rig)).toEqual([`a.test shop_${taker} 10.${tag}.0.0/16`]);
+    }
+  });
+
+  test('a dry run says that a new image would wait too', async () => {
+    const rig = await open();
+    const preview = async (flags: string) => (await rig.update('web', `--dry-run ${flags}`)).text;
+    expect(await preview('--image web:2')).not.toContain('would wait');
+    await rig.update('migrate', '-d --image long:2');
+    expect(await preview('--image web:2')).toContain('would wait for shop_migrate');
+    expect(await preview('--replicas 2')).not.toContain('would wait');
   });
 
   test('a start waits too, and runs only the new code', async () => {
@@ -182,11 +237,30 @@ test('a new image by hand does not wait for a migration that nobody has changed'
   expect(rig.listRunning('web')).toEqual(['web:2']);
 });
 
+test('a write does not wait if it would leave no room for a new password', async () => {
+  const fill = (count: number) =>
+    Object.fromEntries(Array.from({ length: count }, (_, n) => [`V${n}`, 'x'.repeat(50_000)]));
+  const rig = await open({ secrets: ['pw'], environment: fill(8) });
+  const deploy = rig.deploy({ migrate: 'bad:2', web: 'web:2' });
+  await refuse(deploy, 'shop_web is too large for an update that waits');
+  expect(nameImage(rig.getService('migrate').spec.TaskTemplate)).toBe('once:1');
+  rig.services.web.environment = fill(4);
+  await refuse(rig.deploy(), 'shop_migrate');
+  await succeed(rig.run('secret update shop_pw -', 'second'));
+  expect(rig.listServing('web')).toEqual(['web:1 second']);
+});
+
 test('a deploy to a stopped stack takes effect even if the migration is started last', async () => {
   const rig = await open();
   await rig.run('stack stop shop');
   await succeed(rig.deploy({ migrate: 'once:2', web: 'web:2' }));
   expect(await rig.run('service start shop_web')).toMatchObject({ code: 0, started: ['web:1'] });
+  expect(await rig.read('service ls')).toMatch(/shop_web .* waiting/);
+  for (const view of ['service ls', 'service history', 'service inspect --pretty', 'service explain']) {
+    const { text } = await rig.run(view.endsWith('ls') ? view : `${view} shop_web`);
+    expect(text).toContain('but is stopped');
+    expect(text).not.toContain('dropped');
+  }
   await rig.run('service start shop_migrate');
   await rig.settle(3_000);
   expect(rig.listRunning()).toEqual(['web:2']);

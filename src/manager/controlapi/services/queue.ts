@@ -25,9 +25,11 @@ import { type AskedWrite, isInDeploy, listExpectedChanges, listOpenChanges } fro
 import type { Transaction } from '../../store/port.ts';
 import { queueWrite, writeWaitingRotation } from '../../writes/next.ts';
 import { omitNext, writeSpec } from '../../writes/service.ts';
+import { checkWaitingSize } from './size.ts';
 
 /** A request for a spec that has passed its checks. */
-export interface SpecRequest extends Pick<ControlRequest<'service.update'>, 'intent' | 'leaves' | 'limitedTo'> {
+export interface SpecRequest
+  extends Pick<ControlRequest<'service.update'>, 'intent' | 'leaves' | 'limitedTo' | 'sent'> {
   readonly spec: ServiceSpec;
   readonly records: WriteRecords;
 }
@@ -49,12 +51,22 @@ export function writeOrQueue(tx: Transaction, service: Service, request: SpecReq
 }
 
 /** Lets the first tasks of a new service wait for its unfinished migrations. */
-export function queueFirstTasks(tx: Transaction, id: string, { records, limitedTo, intent }: SpecRequest): void {
+export function queueFirstTasks(tx: Transaction, id: string, request: SpecRequest): void {
+  const { records, limitedTo } = request;
   const service = lookup(tx, 'service', id);
   const write = { records: defined({ by: records.by, step: records.step }), ...defined({ limitedTo }), at: tx.now };
   const open = listOpenChanges(tx, service, write, isRun);
-  const after = intent === 'release' ? addExpected(tx, service, write, open) : open;
+  const after = addExpected(tx, service, write, request, open);
   if (after.length > 0) queueWrite(tx, service, { ...write, after });
+}
+
+/** Warns if a new image by hand would wait for other services. */
+export function warnOfWait(tx: Transaction, service: Service, spec: ServiceSpec): readonly string[] {
+  if (isUnreleased(service) || imageIn(spec) === imageIn(service.spec)) return [];
+  const request = { spec, records: {} };
+  const names = listAwaitedChanges(tx, service, { ...request, at: tx.now }, request, true).map(({ name }) => name);
+  if (names.length === 0) return [];
+  return [`the update of ${spec.Name} would wait for ${listed(names)}, and be dropped after a failure there`];
 }
 
 /** Whether Docker's `stack deploy` creates the service. Our own sends a step. */
@@ -76,6 +88,7 @@ function writeUnreleased(tx: Transaction, service: Service, request: SpecRequest
 
 /** Replaces the waiting spec by one that a client has made from it. */
 function amend(tx: Transaction, service: Service, next: NextSpec, { spec, records, ...request }: SpecRequest): void {
+  checkWaitingSize(spec, service.spec);
   const { limitedTo: _, ...rest } = next;
   const isSameImage = next.spec !== undefined && imageIn(next.spec) === imageIn(spec);
   const { commit, registryAuth, ...kept } = next.records;
@@ -122,6 +135,7 @@ function writeNew(tx: Transaction, service: Service, request: SpecRequest, isRel
   const after = runsCode ? listAwaitedChanges(tx, service, write, request, isRelease) : [];
   // A plan judges the stack as it will be in the end, so it writes each spec at once.
   const isPlan = records.step?.Number === 0;
+  if (after.length > 0) checkWaitingSize(spec, service.spec);
   if (after.length > 0 && isPlan) assertMayWait(tx, spec.Name, after);
   if (after.length === 0 || isPlan) writeSpec(tx, isRelease ? omitNext(service) : service, spec, records);
   else queueWrite(tx, omitNext(service), { ...write, after });
@@ -135,22 +149,24 @@ function listAwaitedChanges(
   tx: Transaction,
   service: Service,
   write: AskedWrite,
-  { intent }: SpecRequest,
+  request: SpecRequest,
   isRelease: boolean,
 ): readonly AwaitedChange[] {
   if (!isRelease && !mayWait(tx)) return [];
   const open = listOpenChanges(tx, service, write, (dependency, { state }) =>
     isRun(dependency) ? isRelease : state === 'underway' || isInDeploy(dependency.service, service, write),
   );
-  return intent === 'release' ? addExpected(tx, service, write, open) : open;
+  return addExpected(tx, service, write, request, open);
 }
 
+/** Adds the migrations that Docker's `stack deploy` has yet to send. */
 function addExpected(
   tx: Transaction,
   service: Service,
   write: AskedWrite,
+  { intent, sent = [] }: SpecRequest,
   open: readonly AwaitedChange[],
 ): readonly AwaitedChange[] {
-  const expected = listExpectedChanges(tx, service, write);
+  const expected = intent === 'release' ? listExpectedChanges(tx, service, write, sent) : [];
   return [...open.filter(({ name }) => !expected.some((one) => one.name === name)), ...expected];
 }

@@ -21,6 +21,21 @@ export function checkSize(spec: ServiceSpec, present: ServiceSpec | undefined): 
   );
 }
 
+/** Leaves a service of the largest size room for a small spec that waits. */
+const spareBytes = 32 * 1024;
+
+/**
+ * Refuses a spec that is too large to wait beside the present one. It would be a fourth in the
+ * entry of each restart or rotation, and so block them. Errors: `invalid`.
+ */
+export function checkWaitingSize(waiting: ServiceSpec, present: ServiceSpec): void {
+  const [bytes, room] = [measure(waiting), 3 * (specBytesMax - measure(present)) + spareBytes];
+  if (bytes <= room) return;
+  throw invalid(
+    `service ${waiting.Name} is too large for an update that waits: the new spec has ${Math.ceil(bytes / 1024)} KiB, and ${Math.max(0, Math.floor(room / 1024))} KiB fit beside the present one. Move large variables, labels or arguments into a config, or update the services that it depends on first`,
+  );
+}
+
 function measure(spec: ServiceSpec): number {
   return Buffer.byteLength(JSON.stringify(spec));
 }
