@@ -9,9 +9,10 @@ import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
 import { printWarnings } from '../output/warnings.ts';
-import { isStalled, type Target as WaitTarget } from './wait/outcome.ts';
+import { isStalled } from './wait/outcome.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from './wait/progress.ts';
 import { withStatus } from './wait/read-services.ts';
+import type { Target as WaitTarget } from './wait/target.ts';
 
 interface Options extends WaitOptions {
   readonly detach?: boolean;
