@@ -53,7 +53,10 @@ function describeCauses({ Failures, MoreCauses, Causes = [], Message }: ApiDeplo
   const hasOwnCause = Failures.some(({ IsBlocked }) => !IsBlocked);
   const groups = Map.groupBy(Failures, (one) => (one.IsBlocked && hasOwnCause ? 'not updated' : one.Message));
   const texts = Array.from(groups, ([cause, all]) => `${all.map(({ Service }) => Service).join(', ')}: ${cause}`);
-  return [...texts, ...(MoreCauses === undefined ? [] : [`and ${MoreCauses} more`])].join('; ');
+  // A refusal may have several lines, and a row has one.
+  return [...texts, ...(MoreCauses === undefined ? [] : [`and ${MoreCauses} more`])]
+    .join('; ')
+    .replaceAll(/\n\s*/g, ' ');
 }
 
 /**

@@ -186,6 +186,44 @@ describe.concurrent('outcomes', () => {
     },
   );
 
+  test.for([
+    ['a rollback', 'outrun', [], () => run('stack rollback --to 1 outrun')],
+    ['another deploy', 'passed', [], () => deploy('passed', { ...describeThree('x:2'), e: good })],
+    [
+      'another deploy or a rollback',
+      'pruned',
+      ['--prune'],
+      () => deploy('pruned', { ...describeThree('x:2'), e: good }),
+    ],
+  ] as const)(
+    '%s after its plan stops a deploy to %s before any write',
+    async ([later, stack, flags, overtake], { expect }) => {
+      for (const image of ['x:1', 'x:2']) await passes(deploy(stack, describeThree(image)));
+      let isOvertaken = false;
+      const overtaken = await runCommand(['stack', 'deploy', '-c', '-', ...flags, stack], {
+        env: { TSCLUSTER_HOST: `unix://${host.socket}` },
+        clock: realClock,
+        stdin: JSON.stringify({ services: { d: good } }),
+        createClient: async (endpoint) => {
+          const client = createClient(endpoint);
+          const checkPlan = client.checkPlan.bind(client);
+          client.checkPlan = async (plan) => {
+            const result = await checkPlan(plan);
+            if (!isOvertaken) await passes(overtake());
+            isOvertaken = true;
+            return result;
+          };
+          return client;
+        },
+      });
+      expect(overtaken).toMatchObject(
+        failure(new RegExp(`${later} of stack ${stack} has begun.*\nThis deploy stops here`)),
+      );
+      const { stdout } = await run(`stack services --format {{.Name}} ${stack}`);
+      expect(stdout.match(/_[a-d]$/gm)?.sort()).toEqual(['_a', '_b', '_c']);
+    },
+  );
+
   test('a bad release that swaps routes rolls back to what was before it', async ({ expect }) => {
     const [one, two] = ['a.localhost:80', 'b.localhost:80'];
     const state = async () => {

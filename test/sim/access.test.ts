@@ -47,6 +47,20 @@ test('its bad releases are rolled back, and it removes its stack with the data',
   expect([run.view.serviceByName('shop_web'), (await admin.run('volume ls -q')).stdout]).toEqual([undefined, '']);
 });
 
+test('its deploys exit by the outcome that the history has', async () => {
+  const { run, admin, ci } = await setUp();
+  const readStored = () => run.view.serviceByName('shop_web').stackHistory.deploys.at(-1).outcome;
+  expect([(await deploy(ci, { image: 'v1' })).code, readStored().state]).toEqual([0, 'worked']);
+  expect([(await deploy(ci, { image: 'bad' }, 'pause')).code, readStored()]).toMatchObject([
+    1,
+    { state: 'failed', failures: [{ service: 'shop_web', message: expect.stringContaining('No such image') }] },
+  ]);
+  expect([(await deploy(ci, { image: 'v2' })).code, readStored().state]).toEqual([0, 'worked']);
+  const history = 'stack history --format {{.Outcome}} shop';
+  expect((await ci.run(history)).stdout).toMatch(/^worked\nfailed: shop_web: .*No such image.*\nworked\n$/);
+  expect((await ci.run(history)).stdout).toBe((await admin.run(history)).stdout);
+});
+
 test('it cannot make a rollback skip to a spec beyond its grants', async () => {
   const { admin, ci, spec } = await setUp();
   const routed = { image: 'v1', 'x-routes': [{ host: 'a.test', port: 80, tls: 'internal' }] };

@@ -42,6 +42,8 @@ export class AgentHost {
   meter: Executor['meter'];
   /** Set it before the start. Without it the node has no proxy whose answers count. */
   routeAnswers: NetworkStateDriver['routeAnswers'];
+  /** Set it before the start. Counts, by route, the tasks that the node's proxy reaches. */
+  accepting: (() => Record<string, number>) | undefined;
   /** Set it before the start. Without them the node is never unfit. */
   probes: Executor['probes'];
   readonly #world: World;
@@ -150,6 +152,12 @@ export class AgentHost {
         checkPort: (address, port) => clock.outside(async () => this.programs.check(address, port)),
         readListeners: (pid) => this.programs.listListeners(pid),
         routeAnswers: this.routeAnswers,
+        routeProxy: this.accepting && {
+          accepting: async () => this.accepting(),
+          busyTasks: () => [],
+          onBusyTasks: () => {},
+          announceShutdown: async () => {},
+        },
       },
       db: this.#disk.open(clock),
       clock,

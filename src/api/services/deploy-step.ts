@@ -8,7 +8,7 @@ import { type DeployStep, removedNamesMax, secretChangesMax } from '../../model/
 import { fitVariables } from '../../model/services/variable-record.ts';
 import { checkName } from '../../model/values/names.ts';
 import { decodeBody } from '../body.ts';
-import { param } from '../query.ts';
+import { flag, param } from '../query.ts';
 import { readCount } from './history.ts';
 
 const keyLabelsMax = 100;
@@ -73,7 +73,13 @@ function readStep(request: FastifyRequest): DeployRecords {
   if ((step.WorkedPorts?.length ?? 0) > routesMax) throw invalid(`step: at most ${routesMax} ports`);
   if (step.Commit !== undefined) checkCommit(step.Commit);
   const entry = param(request, 'entry');
-  return { step, ...(entry && { entry: readCount(entry, 'deploy') }) };
+  return { step, ...(entry && { entry: readCount(entry, 'deploy') }), ...readBasis(request) };
+}
+
+function readBasis(request: FastifyRequest): DeployRecords {
+  const text = param(request, 'basis');
+  if (text === '') return {};
+  return { basis: { present: text === '0' ? 0 : readCount(text, 'deploy'), isReturning: flag(request, 'returning') } };
 }
 
 function readCommit(request: FastifyRequest): DeployRecords {

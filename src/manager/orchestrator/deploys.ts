@@ -3,41 +3,105 @@
  * show it may be gone by the time of a rollback, and no client need be waiting.
  */
 
-import type { DeployOutcome } from '../../model/releases/deploy-record.ts';
+import { abortable } from '../../lib/abortable.ts';
+import type { DeployOutcome, DeployRecord } from '../../model/releases/deploy-record.ts';
 import { findDeploy, getWriteTime } from '../../model/releases/deploys.ts';
 import { stackLabel } from '../../model/services/labels.ts';
 import type { ChangeEvent } from '../../model/view.ts';
 import { readStack, type Stack, withOutcome } from '../../tasks/releases/stack-return.ts';
 import { hasServed } from '../../tasks/releases/trial.ts';
+import {
+  isHandingOver,
+  listKeptRoutes,
+  listUnreached,
+  noteUnreached,
+  noteUnreachedBefore,
+} from '../../tasks/releases/unreached-routes.ts';
 import { isRunningOn } from '../../tasks/task.ts';
 import { CommitLoop, type Step } from '../store/commit-loop.ts';
 import type { LeaderLoop, Transaction } from '../store/port.ts';
 import { writeHistory } from '../writes/deploys.ts';
-import type { OrchestratorOptions } from './options.ts';
+import type { DeploysOptions } from './options.ts';
 
 /** The end of a monitor period makes no event, so an open deploy is judged this often. */
 const pollMs = 1_000;
 /** Changes are collected for this long for each service, so a large stack is judged less often. */
 const delayMsPerService = 1;
+/** How often the proxies are asked again for a deploy that has failed. It may still recover. */
+const failedPollMs = 10_000;
 
-export function createDeploysLoop(options: OrchestratorOptions): LeaderLoop {
+/** A stack whose outcome is to be stored. */
+interface Item {
+  readonly name: string;
+  /** Absent: the proxies were not asked. */
+  readonly answer?: ProxyAnswer;
+}
+
+interface ProxyAnswer {
+  /** The number of the deploy for which they were asked. */
+  readonly deploy: number;
+  /** The addresses of the routes of which a proxy reaches no task. */
+  readonly addresses: ReadonlySet<string>;
+  /** This leader had not asked for that deploy before. */
+  readonly isFirst: boolean;
+}
+
+export function createDeploysLoop(options: DeploysOptions): LeaderLoop {
   const { store, clock } = options;
+  const stopped = new AbortController();
   const due = new Set<string>();
   /** The stacks whose present deploy has not worked so far, with their numbers of services. */
   const open = new Map<string, number>();
   /** The stacks that have changed since they were last judged. */
   const changed = new Set<string>();
+  /** By the name of an open stack: the deploy for which the proxies were last asked. */
+  const asked = new Map<string, number>();
 
-  function* judgeDue(): Generator<Step<string>, void> {
-    for (const name of [...due]) {
+  /** Judges the due stacks, and those that need the proxies' answer once more with it. */
+  async function run(): Promise<void> {
+    const writer = { write: keepOutcome, again: ({ name }: Item) => due.add(name) };
+    const asking = new Map<string, number>();
+    await loop.work(
+      judge([...due], (name, { number }) => void asking.set(name, number)),
+      writer,
+    );
+    if (asking.size === 0 || loop.isStopped) return;
+    const addresses = await abortable(options.findUnreachedRoutes(), stopped.signal);
+    const answer = (name: string, { number }: DeployRecord): ProxyAnswer | undefined => {
+      if (asking.get(name) !== number) return void alarms.set(name, clock.now());
+      const isFirst = asked.get(name) !== number;
+      asked.set(name, number);
+      return { deploy: number, addresses, isFirst };
+    };
+    await loop.work(judge([...asking.keys()], answer), writer);
+  }
+
+  /** A stack for which `ask` has no answer yet is left for later. */
+  function* judge(
+    names: readonly string[],
+    ask: (name: string, deploy: DeployRecord) => ProxyAnswer | undefined,
+  ): Generator<Step<Item>, void> {
+    for (const name of names) {
       for (const set of [due, changed, open]) set.delete(name);
       const stack = readStack(store.view, name, clock.now());
-      if (stack === undefined || !isOpen(stack)) continue;
+      const deploy = stack && getPresent(stack);
+      if (stack === undefined || deploy === undefined || !isOpen(stack)) {
+        asked.delete(name);
+        continue;
+      }
       loop.spend(stack.services.length);
       open.set(name, stack.services.length);
-      const judged = withOutcome(stack);
-      alarms.set(name, isOpen(judged) && mayProgress(judged) ? clock.now() + pollMs : undefined);
-      yield isNews(stack, judged) ? [name] : undefined;
+      const unasked = withOutcome(stack);
+      const mustAsk = needsAnswer(unasked) || (asked.get(name) !== deploy.number && hasKeptRoutes(stack));
+      const answer = mustAsk ? ask(name, deploy) : undefined;
+      if (mustAsk && answer === undefined) {
+        yield;
+        continue;
+      }
+      const judged = answer === undefined ? unasked : judgeWith(stack, answer);
+      const waitMs = getPollMs(judged);
+      alarms.set(name, waitMs && clock.now() + waitMs);
+      yield isNews(stack, judged) ? [{ name, ...(answer && { answer }) }] : undefined;
     }
   }
 
@@ -65,14 +129,57 @@ export function createDeploysLoop(options: OrchestratorOptions): LeaderLoop {
         yield;
       }
     },
-    run: () => loop.work(judgeDue(), { write: keepOutcome, again: (name) => due.add(name) }),
+    run,
   });
   const alarms = loop.alarms((name) => due.add(name));
-  return loop;
+  const stop = (): Promise<void> => {
+    stopped.abort();
+    return loop.stop();
+  };
+  return { name: loop.name, start: () => loop.start(), stop };
 }
 
-function getOutcome({ history }: Stack): DeployOutcome | undefined {
-  return findDeploy(history, history.present)?.outcome;
+function getPresent({ history }: Stack): DeployRecord | undefined {
+  return findDeploy(history, history.present);
+}
+
+function getOutcome(stack: Stack): DeployOutcome | undefined {
+  return getPresent(stack)?.outcome;
+}
+
+function hasKeptRoutes(stack: Stack): boolean {
+  const deploy = getPresent(stack);
+  return deploy !== undefined && stack.services.some((one) => listKeptRoutes(stack.view, one, deploy).length > 0);
+}
+
+/** Whether the outcome of a judged stack depends on what the proxies say now. */
+function needsAnswer(judged: Stack): boolean {
+  const { view, now, services } = judged;
+  const deploy = getPresent(judged);
+  if (deploy === undefined) return false;
+  if (deploy.unreached !== undefined || services.some((one) => isHandingOver(view, one, deploy, now))) return true;
+  return deploy.outcome?.state === 'worked' && hasKeptRoutes(judged);
+}
+
+/** Judges the stack's present deploy with the proxies' answer. */
+function judgeWith(stack: Stack, { addresses, isFirst }: ProxyAnswer): Stack {
+  const { view, now, services, history } = stack;
+  const change = (from: Stack, note: (deploy: DeployRecord, names: readonly string[]) => DeployRecord): Stack => {
+    const deploys = from.history.deploys.map((one) =>
+      one.number === history.present ? note(one, listUnreached(view, services, one, addresses)) : one,
+    );
+    return { ...from, history: { ...history, deploys } };
+  };
+  const isNoted = getPresent(stack)?.unreached !== undefined;
+  const begun = isFirst && !isNoted ? change(stack, noteUnreachedBefore) : stack;
+  const judged = withOutcome(begun);
+  return needsAnswer(judged) ? withOutcome(change(begun, (one, names) => noteUnreached(one, names, now))) : judged;
+}
+
+function getPollMs(judged: Stack): number | undefined {
+  if (!isOpen(judged)) return undefined;
+  if (mayProgress(judged)) return pollMs;
+  return getPresent(judged)?.unreached === undefined ? undefined : failedPollMs;
 }
 
 function isOpen(stack: Stack): boolean {
@@ -96,13 +203,20 @@ function mayProgress(stack: Stack): boolean {
 
 /** Whether the new outcome is worth a write. The progress of an unfinished deploy is not. */
 function isNews(stored: Stack, judged: Stack): boolean {
-  const outcome = getOutcome(judged);
-  return outcome?.state !== 'unfinished' && JSON.stringify(outcome) !== JSON.stringify(getOutcome(stored));
+  const describe = (stack: Stack): string => {
+    const { outcome, unreached, closedBefore } = getPresent(stack) ?? {};
+    return JSON.stringify([getOutcome(judged)?.state !== 'unfinished' && outcome, unreached, closedBefore]);
+  };
+  return describe(stored) !== describe(judged);
 }
 
-function keepOutcome(tx: Transaction, name: string): void {
+function keepOutcome(tx: Transaction, { name, answer }: Item): void {
   const stack = readStack(tx, name, tx.now);
   const keeper = stack?.services.find(({ stackHistory }) => stackHistory !== undefined);
   if (stack === undefined || keeper === undefined) return;
-  writeHistory(tx, name, { ...withOutcome(stack).history, judged: { at: tx.now, writtenAt: getWriteTime(keeper) } });
+  const hasAnswer = answer?.deploy === stack.history.present && isOpen(stack);
+  const judged = hasAnswer ? judgeWith(stack, answer) : withOutcome(stack);
+  // The stack has changed since it was judged, so the loop comes back to it.
+  if (!hasAnswer && needsAnswer(judged)) return;
+  writeHistory(tx, name, { ...judged.history, judged: { at: tx.now, writtenAt: getWriteTime(keeper) } });
 }

@@ -15,3 +15,8 @@ export interface DeadlineOptions extends OrchestratorOptions {
   /** Since when this manager has led without a break. */
   readonly tenure: { readonly since: number };
 }
+
+export interface DeploysOptions extends OrchestratorOptions {
+  /** Asks the proxies, and returns the addresses of the routes of which one reaches no task. */
+  readonly findUnreachedRoutes: () => Promise<ReadonlySet<string>>;
+}

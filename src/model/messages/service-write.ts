@@ -2,6 +2,18 @@
 
 import type { DeployStep } from '../services/service.ts';
 
+/** Where the history of a stack stood when a deploy began its plan. */
+export interface DeployBasis {
+  /** The number of the present deploy, or 0 without a history. */
+  readonly present: number;
+  /** A rollback had begun, and had not ended. A deploy may take over from that one. */
+  readonly isReturning: boolean;
+}
+
+export function isSameBasis(one: DeployBasis, other: DeployBasis): boolean {
+  return one.present === other.present && one.isReturning === other.isReturning;
+}
+
 /** What `stack deploy` records beside the spec that it writes. */
 export interface DeployRecords {
   readonly step?: DeployStep;
@@ -10,6 +22,8 @@ export interface DeployRecords {
    * The write is refused if another deploy or a rollback has begun since.
    */
   readonly entry?: number;
+  /** With `step`, in place of `entry`, for a command's first write. */
+  readonly basis?: DeployBasis;
   /** The git commit that the image was built from. */
   readonly commit?: string;
   /** The names of the variables that are set. */

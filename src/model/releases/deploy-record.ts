@@ -62,6 +62,16 @@ export interface DeployRecord {
    * have to stay open. Absent: unknown, or more than `failuresMax`.
    */
   readonly closedBefore?: readonly string[];
+  /**
+   * The services whose first tasks waited for a dependency when the deploy began, so that it may
+   * set their start off. Up to `failuresMax`.
+   */
+  readonly waitingBefore?: readonly string[];
+  /**
+   * The services with a route that worked before the deploy, and of which a proxy reaches no task.
+   * Up to `failuresMax`. `since`: when the leader first found one.
+   */
+  readonly unreached?: { readonly since: number; readonly services: readonly string[] };
   /** Its client has yet to send a step. */
   readonly hasStepsLeft?: true;
   /** Absent: the deploy has neither worked nor failed so far. */

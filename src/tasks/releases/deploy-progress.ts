@@ -8,16 +8,18 @@ import { findPoint } from '../../model/releases/deploys.ts';
 import { currentRevision, revisionId } from '../../model/releases/revisions.ts';
 import { isPaused, isRollback, isUpdated, isUpdating } from '../../model/releases/update.ts';
 import { hasSchedule } from '../../model/services/job.ts';
+import { ownLabels } from '../../model/services/labels.ts';
 import type { StartVerdict } from '../../model/services/start-verdict.ts';
 import { isStopped } from '../../model/services/stopped.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { describeTaskError } from '../name.ts';
 import { completionOf, givenUpTasks, serviceOutcome } from '../outcome.ts';
+import { isHealthy } from '../serving.ts';
 import { isGlobal, slotsOf } from '../slot.ts';
 import { endedByItself, isLost, isWanted, waitOf } from '../task.ts';
 import { isUpToDate } from '../up-to-date.ts';
 import { measureRunMs } from '../work-duration.ts';
-import { listOutdatedTasks, listTasks } from './change.ts';
+import { awaitsFirstTask, listOutdatedTasks, listTasks } from './change.ts';
 import { isOff } from './dependencies.ts';
 import { isCancelled, isMigration } from './migration.ts';
 import { findNextWait } from './next.ts';
@@ -65,7 +67,27 @@ export function judgeService(
   if (service.next?.records.step !== undefined && point?.isChanged) return judgeWaitingWrite(view, service, now);
   if (point?.isWaiting) return fail('its waiting update was dropped');
   if (isOneTime) return judgeRun(view, service, deploy, now);
-  return point?.isChanged ? judgeChange(view, service, deploy.number, now) : judgeLeftAlone(view, service, deploy);
+  const isJudged = point?.isChanged === true || isSetOff(view, service, deploy);
+  return isJudged ? judgeChange(view, service, deploy.number, now) : judgeLeftAlone(view, service, deploy);
+}
+
+/** Whether the service's first tasks wait for a dependency. */
+export function waitsForDependency(view: ClusterView, service: Service): boolean {
+  const waits = listTasks(view, service).some(({ waitsFor }) => waitsFor?.code === 'dependency');
+  return waits && awaitsFirstTask(view, service);
+}
+
+/**
+ * Whether the first start of an unchanged service has become possible during the deploy, as when
+ * that mends its dependency. Its tasks learn of that a moment after the dependency has worked.
+ */
+function isSetOff(view: ClusterView, service: Service, { waitingBefore }: DeployRecord): boolean {
+  if (waitingBefore?.includes(service.spec.Name) !== true || isStopped(service)) return false;
+  if (!waitsForDependency(view, service)) return true;
+  return ownLabels.dependsOn.read(service.spec.Labels).every(({ name }) => {
+    const other = view.serviceByName(name);
+    return other !== undefined && (listTasks(view, other).some(isHealthy) || completionOf(view, other) === 'succeeded');
+  });
 }
 
 function judgeWaitingWrite(view: ClusterView, service: Service, now: number): Progress {

@@ -101,6 +101,11 @@ export function hasClosedRoute(view: ClusterView, service: Service): boolean {
   return listRoutedPorts(service.spec).some((port) => !isOpen(port, listHealthyTasks(view, service)));
 }
 
+/** Whether the service has a healthy task that is not known to refuse the port. */
+export function mayAccept(view: ClusterView, service: Service, port: number): boolean {
+  return !isRefused(port, listHealthyTasks(view, service));
+}
+
 function listHealthyTasks(view: ClusterView, service: Service): readonly Task[] {
   return listTasks(view, service).filter((task) => isHealthyOn(task, view.get('node', task.nodeId)));
 }

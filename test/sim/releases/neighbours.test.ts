@@ -83,6 +83,15 @@ describe('a good change', () => {
     const rig = await openBeside({ api: describeServer('absent:1'), front });
     const { code, text } = await deploy(rig, { api: 'api:2' });
     expect([code, text]).toEqual([1, expect.stringContaining('shop_front: Error')]);
+    expect(await rig.read('stack history --format {{.Outcome}} shop')).toMatch(/^.*failed: shop_front/);
+  });
+
+  test('gives that service its whole deadline, however long it has waited', async () => {
+    const front = describeServer('front:1', { depends_on: { api: healthy } });
+    const rig = await openBeside({ api: describeServer('absent:1'), front });
+    await rig.world.pass(60_000);
+    const { code, text } = await deploy(rig, { api: 'api:2' });
+    expect([code, rig.listRunning('front')], text).toEqual([0, ['front:1']]);
   });
 });
 

@@ -29,6 +29,16 @@ test('one row runs, and the rollback goes to the marked one', async () => {
   expect(await readTable(rig)).toEqual(['2 |  | worked', '1 | runs | worked']);
 });
 
+test('a failed deploy that has no rollback of its stack to offer advises that of its service', async () => {
+  const rig = await openPair();
+  await rig.deploy({ api: 'api:2', web: 'bad:2' });
+  const { code, text } = await rig.deploy({ web: 'bad:3' });
+  const advised = Array.from(text.matchAll(/"tscluster (\w+ rollback [^"]+)"/g), ([, line]) => line);
+  expect([code, advised], text).toEqual([1, ['service rollback shop_web']]);
+  expect(await rig.run(advised[0])).toMatchObject({ code: 0 });
+  expect(rig.listServing('web')).toEqual(['web:1']);
+});
+
 test('a change by hand has a row, which scripts get only once it has a number', async () => {
   const rig = await openPair();
   await rig.deploy({ web: 'bad:2' });

@@ -1,5 +1,5 @@
 /** The exit code of a deploy and its entry in the history come from one verdict of the leader. */
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { RoutesClient } from '../../../src/client/routes.ts';
 import { ServicesClient } from '../../../src/client/services.ts';
 import { ClusterError } from '../../../src/lib/errors.ts';
@@ -235,6 +235,61 @@ test('a route of an unchanged service that closes fails both, and the same deplo
   // It was closed before this deploy.
   rig.services.web = describeServer('web:3');
   expect(await deploy(rig, site)).toMatchObject({ code: 0, outcome: 'worked' });
+});
+
+/** Opens a stack with a site that works, and lets `proxy.reaches` say what its one proxy finds. */
+async function openBehindProxy() {
+  const rig = await open();
+  const proxy = { reaches: (): boolean => true };
+  const [host] = rig.world.agents;
+  host.crash();
+  host.accepting = () => ({ 'a.test': Number(proxy.reaches()) });
+  await rig.world.pass(1_000);
+  host.start();
+  expect(await rig.run(`update --route-nodes node.hostname==${host.name}`)).toMatchObject({ code: 0 });
+  const site = { ...describeSite('good', 80), 'x-progress-deadline': '12s' };
+  expect(await deploy(rig, site)).toMatchObject({ code: 0, outcome: 'worked' });
+  return { rig, proxy, site };
+}
+
+/** Whether a task from before the change of user is still among those that a proxy is given. */
+function hasOldTask(rig: Rig): boolean {
+  const tasks = [...rig.store.view.tasksOfService(rig.getService('added').id)];
+  const isListed = ({ stopAskedAt = Infinity }) => rig.world.leader().process.clock.now() < stopAskedAt + 500;
+  return tasks.some((task) => task.spec.ContainerSpec.User !== '1' && isListed(task));
+}
+
+describe('a route whose port is open, but which a proxy does not reach', () => {
+  const unreached = expect.stringMatching(/failed: shop_added: a proxy reaches no task/);
+
+  test.each(['--wait', '--detach'])('fails a deploy with %s, until the proxy reaches it', async (flags) => {
+    const { rig, proxy, site } = await openBehindProxy();
+    proxy.reaches = () => hasOldTask(rig);
+    const result = await deploy(rig, { ...site, user: '1' }, flags);
+    if (flags === '--detach') await rig.world.pass(30_000);
+    else expect(result).toEqual({ code: 1, text: expect.stringContaining('worked before this'), outcome: unreached });
+    expect(await readOutcome(rig)).toEqual(unreached);
+    expect(await deploy(rig, { ...site, user: '1' })).toMatchObject({ code: 1, outcome: unreached });
+    proxy.reaches = () => true;
+    await rig.world.pass(15_000);
+    expect(await readOutcome(rig)).toBe('worked');
+  });
+
+  test('fails a deploy that leaves its service alone, but not the next one', async () => {
+    const { rig, proxy, site } = await openBehindProxy();
+    rig.services.web = describeServer('web:2', {}, { monitor: '5s' });
+    rig.world.clock.timer(3_000, () => (proxy.reaches = () => false));
+    expect(await deploy(rig, site)).toMatchObject({ code: 1, outcome: unreached });
+    rig.services.web = describeServer('web:3');
+    expect(await deploy(rig, site)).toMatchObject({ code: 0, outcome: 'worked' });
+  });
+
+  test('fails nothing if the proxy is only late', async () => {
+    const { rig, proxy, site } = await openBehindProxy();
+    proxy.reaches = () => hasOldTask(rig);
+    rig.world.clock.timer(12_000, () => (proxy.reaches = () => true));
+    expect(await deploy(rig, { ...site, user: '1' })).toMatchObject({ code: 0, outcome: 'worked' });
+  });
 });
 
 /** Sends a request to the leader while the next command waits. */

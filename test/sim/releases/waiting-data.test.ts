@@ -32,9 +32,8 @@ test('the consent of the deploy still counts in its turn, and the image has a us
   expect(await passTurn(rig)).toBe('web:2');
 });
 
-test('a volume that the service has got since the plan is not left without consent', async () => {
-  const rig = await openWaiting();
-  // An automatic rollback changes the mounts in this way, past the waiting spec.
+/** An automatic rollback changes the mounts in this way, past the waiting spec. */
+function addVolume(rig: Rig): void {
   rig.world.run(
     rig.store.transact((tx) => {
       const web = tx.serviceByName('shop_web');
@@ -43,8 +42,25 @@ test('a volume that the service has got since the plan is not left without conse
       tx.update('service', { ...web, spec, specVersion: web.specVersion + 1 });
     }),
   );
+}
+
+test('a volume that the service has got since the plan is not left without consent', async () => {
+  const rig = await openWaiting();
+  addVolume(rig);
   const image = await passTurn(rig);
   const { text } = rig.getService('web').next?.failure ?? {};
   expect([image, text]).toEqual(['web:1', expect.stringContaining('shop_other')]);
   expect(text).not.toContain('shop_files');
+});
+
+test('a write that is refused in its turn fails the command and the entry with that reason', async () => {
+  const rig = await openWaiting();
+  const { clock, agents } = rig.world;
+  clock.timer(3_000, () => addVolume(rig));
+  clock.timer(5_000, () => agents[0].powerOff());
+  const { code, text } = await rig.deploy({ web: 'web:3' }, '--leave-volume shop_files');
+  expect([code, text]).toEqual([1, expect.stringMatching(/shop_web: Error: .*shop_other/s)]);
+  expect(await rig.read('stack history --format {{.Outcome}} shop')).toMatch(
+    /^failed: shop_web: .*shop_other.*\nunfinished/,
+  );
 });

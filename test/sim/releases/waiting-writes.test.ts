@@ -270,7 +270,8 @@ test('a service that a deploy adds to a stopped stack starts with the stack', as
   const rig = await open();
   await rig.run('stack stop shop');
   rig.services.added = describeServer('added:2', afterMigration);
-  await rig.deploy({ migrate: 'once:2', web: 'web:2' });
+  const { text } = await rig.deploy({ migrate: 'once:2', web: 'web:2' });
+  expect(text).toContain('To let shop_added start, run "tscluster service start shop_migrate"');
   await succeed(rig.run('stack start shop'));
   expect(rig.listRunning()).toEqual(['added:2', 'web:2']);
 });

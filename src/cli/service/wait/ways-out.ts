@@ -43,8 +43,15 @@ export async function listWaysOut(
     if (dependency !== undefined && !isAwaited(name, labels) && findWait(dependency) === undefined)
       broken.push(dependency);
   }
+  // A deploy that names or makes the rollback of its stack needs none for each of its updates.
+  const needsOwn = ({ Spec, UpdateStatus }: ApiService): boolean =>
+    !isDeploy ||
+    UpdateStatus?.State === 'rollback_paused' ||
+    (wayBack === undefined && !rollsBack && failed.includes(Spec.Name));
   const back =
-    blocked.length === 0 ? describeWaysBack(services, isDeploy) : [describeWaysOut(blocked, [...broken, ...services])];
+    blocked.length === 0
+      ? describeWaysBack(services.filter(needsOwn))
+      : [describeWaysOut(blocked, [...broken, ...services])];
   const isNamed = wayBack === undefined || back.some((line) => line.includes(`"${wayBack}"`));
   const exposed = services.filter((service) => {
     const wait = findWait(service);
@@ -93,6 +100,10 @@ function findRequiredDependency(service: ApiService): string | [] {
 function describeWaysOut(blocked: readonly ApiService[], all: readonly ApiService[]): string {
   const dropped = blocked.filter(({ ServiceStatus }) => ServiceStatus?.Queued !== undefined);
   const unstarted = blocked.filter(({ ServiceStatus }) => ServiceStatus?.Queued === undefined);
+  if (dropped.length === 0 && unstarted.every((one) => findWait(one)?.NeedsStart)) {
+    const stopped = new Set(unstarted.flatMap((one) => findWait(one)?.Dependency ?? []));
+    return `To let ${listNames(unstarted)} start, run "tscluster service start ${[...stopped].join(' ')}"`;
+  }
   const back = quoteRollbacks(all);
   return [
     ...(dropped.length === 0 ? [] : [`The update of ${listNames(dropped)} was dropped`]),
@@ -102,11 +113,9 @@ function describeWaysOut(blocked: readonly ApiService[], all: readonly ApiServic
 }
 
 /** Names the rollbacks for the services whose update, start or rollback has failed. */
-function describeWaysBack(services: readonly ApiService[], isDeploy: boolean): string[] {
-  // A deploy has already named the rollback of its own updates.
-  const unnamed = services.filter(({ UpdateStatus }) => !isDeploy || UpdateStatus?.State === 'rollback_paused');
+function describeWaysBack(services: readonly ApiService[]): string[] {
   // The rollback of a migration would run its earlier version.
-  const failed = unnamed.filter((one) => !isOneShot(one.Spec) && quoteRollbacks([one]) !== '');
+  const failed = services.filter((one) => !isOneShot(one.Spec) && quoteRollbacks([one]) !== '');
   return failed.length === 0
     ? []
     : [`To return ${listNames(failed)} to what last worked, run ${quoteRollbacks(failed)}`];

@@ -117,7 +117,14 @@ export class World {
       createPlacement({ store, clock, log: silentLog }),
       createClaimsLoop({ store, clock, log: silentLog }),
       createTurnsLoop({ store, clock, log: silentLog }),
-      ...createOrchestrators({ store, clock, random, log: silentLog, tenure: { since: clock.time } }),
+      ...createOrchestrators({
+        store,
+        clock,
+        random,
+        log: silentLog,
+        tenure: { since: clock.time },
+        findUnreachedRoutes: async () => new Set(),
+      }),
     ];
     for (const loop of this.#loops) loop.start();
     await this.settle();
