@@ -75,6 +75,7 @@ test('at 80 columns a history says what runs and who made it, and a pipe keeps b
     };
   });
   const daemon = (await startDaemon()).on('GET', /history$/, () => revisions).on('GET', '/networks', () => []);
+  daemon.on('GET', '/services/api', () => ({ Spec: revisions[0].Spec }));
   const screen = makeScreen(80);
   await daemon.run(['service', 'history', 'api'], { stdout: screen });
   expect(screen.shown).toMatchInlineSnapshot(`
@@ -106,6 +107,7 @@ test('at 80 columns an age does not wrap beside long changes, and a missing id g
     },
   }));
   const daemon = (await startDaemon()).on('GET', /history$/, () => revisions).on('GET', '/networks', () => []);
+  daemon.on('GET', '/services/api', () => ({ Spec: revisions[0].Spec }));
   const [history, ls] = [makeScreen(80), makeScreen(28)];
   await daemon.run(['service', 'history', 'api'], { stdout: history });
   expect(history.shown).toMatchInlineSnapshot(`
