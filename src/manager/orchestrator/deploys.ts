@@ -18,8 +18,9 @@ import {
   noteUnreachedBefore,
 } from '../../tasks/releases/unreached-routes.ts';
 import { isRunningOn } from '../../tasks/task.ts';
+import type { Alarms } from '../store/alarms.ts';
 import { CommitLoop, type Step } from '../store/commit-loop.ts';
-import type { LeaderLoop, Transaction } from '../store/port.ts';
+import type { Transaction } from '../store/port.ts';
 import { writeHistory } from '../writes/deploys.ts';
 import type { DeploysOptions } from './options.ts';
 
@@ -46,53 +47,91 @@ interface ProxyAnswer {
   readonly isFirst: boolean;
 }
 
-export function createDeploysLoop(options: DeploysOptions): LeaderLoop {
-  const { store, clock } = options;
-  const stopped = new AbortController();
-  const due = new Set<string>();
-  /** The stacks whose present deploy has not worked so far, with their numbers of services. */
-  const open = new Map<string, number>();
-  /** The stacks that have changed since they were last judged. */
-  const changed = new Set<string>();
-  /** By the name of an open stack: the deploy for which the proxies were last asked. */
-  const asked = new Map<string, number>();
+/** Returns the proxies' answer for a deploy. Undefined: the stack is judged later. */
+type Ask = (name: string, deploy: DeployRecord) => ProxyAnswer | undefined;
 
-  /** Judges the due stacks, and those that need the proxies' answer once more with it. */
-  async function run(): Promise<void> {
-    const writer = { write: keepOutcome, again: ({ name }: Item) => due.add(name) };
-    const asking = new Map<string, number>();
-    await loop.work(
-      judge([...due], (name, { number }) => void asking.set(name, number)),
-      writer,
-    );
-    if (asking.size === 0 || loop.isStopped) return;
-    const addresses = await abortable(options.findUnreachedRoutes(), stopped.signal);
-    const answer = (name: string, { number }: DeployRecord): ProxyAnswer | undefined => {
-      if (asking.get(name) !== number) return void alarms.set(name, clock.now());
-      const isFirst = asked.get(name) !== number;
-      asked.set(name, number);
-      return { deploy: number, addresses, isFirst };
-    };
-    await loop.work(judge([...asking.keys()], answer), writer);
+export class DeploysLoop extends CommitLoop {
+  readonly #options: DeploysOptions;
+  readonly #alarms: Alarms;
+  readonly #stopped = new AbortController();
+  readonly #due = new Set<string>();
+  /** The stacks whose present deploy has not worked so far, with their numbers of services. */
+  readonly #open = new Map<string, number>();
+  /** The stacks that have changed since they were last judged. */
+  readonly #changed = new Set<string>();
+  /** By the name of an open stack: the deploy for which the proxies were last asked. */
+  readonly #asked = new Map<string, number>();
+
+  constructor(options: DeploysOptions) {
+    super({
+      ...options,
+      name: 'deploys',
+      doing: 'judging deploys',
+      record: (events) => {
+        for (const event of events) this.#note(event);
+        return false;
+      },
+      markAll: () => this.#markAll(),
+      run: () => this.#run(),
+    });
+    this.#options = options;
+    this.#alarms = this.alarms((name) => this.#due.add(name));
   }
 
-  /** A stack for which `ask` has no answer yet is left for later. */
-  function* judge(
-    names: readonly string[],
-    ask: (name: string, deploy: DeployRecord) => ProxyAnswer | undefined,
-  ): Generator<Step<Item>, void> {
+  override stop(): Promise<void> {
+    this.#stopped.abort();
+    return super.stop();
+  }
+
+  *#markAll(): Generator<undefined, void> {
+    for (const { spec, stackHistory } of [...this.#options.store.view.list('service')]) {
+      if (stackHistory !== undefined) this.#due.add(spec.Labels[stackLabel] ?? '');
+      yield;
+    }
+  }
+
+  #note({ table, before, after }: ChangeEvent): void {
+    if (table !== 'service' && table !== 'task') return;
+    const labels = table === 'service' ? (after ?? before)?.spec.Labels : (after ?? before)?.serviceLabels;
+    const name = labels?.[stackLabel];
+    if (name === undefined || this.#changed.has(name)) return;
+    if (!this.#open.has(name) && (table !== 'service' || after?.stackHistory === before?.stackHistory)) return;
+    this.#changed.add(name);
+    this.#alarms.set(name, this.#options.clock.now() + (this.#open.get(name) ?? 0) * delayMsPerService);
+  }
+
+  /** Judges the due stacks, and those that need the proxies' answer once more with it. */
+  async #run(): Promise<void> {
+    const { clock, findUnreachedRoutes } = this.#options;
+    const writer = { write: keepOutcome, again: ({ name }: Item) => this.#due.add(name) };
+    const asking = new Map<string, number>();
+    const postpone: Ask = (name, { number }) => void asking.set(name, number);
+    await this.work(this.#judge([...this.#due], postpone), writer);
+    if (asking.size === 0 || this.isStopped) return;
+    const addresses = await abortable(findUnreachedRoutes(), this.#stopped.signal);
+    const answer: Ask = (name, { number }) => {
+      if (asking.get(name) !== number) return void this.#alarms.set(name, clock.now());
+      const isFirst = this.#asked.get(name) !== number;
+      this.#asked.set(name, number);
+      return { deploy: number, addresses, isFirst };
+    };
+    await this.work(this.#judge([...asking.keys()], answer), writer);
+  }
+
+  *#judge(names: readonly string[], ask: Ask): Generator<Step<Item>, void> {
+    const { store, clock } = this.#options;
     for (const name of names) {
-      for (const set of [due, changed, open]) set.delete(name);
+      for (const set of [this.#due, this.#changed, this.#open]) set.delete(name);
       const stack = readStack(store.view, name, clock.now());
       const deploy = stack && getPresent(stack);
       if (stack === undefined || deploy === undefined || !isOpen(stack)) {
-        asked.delete(name);
+        this.#asked.delete(name);
         continue;
       }
-      loop.spend(stack.services.length);
-      open.set(name, stack.services.length);
+      this.spend(stack.services.length);
+      this.#open.set(name, stack.services.length);
       const unasked = withOutcome(stack);
-      const mustAsk = needsAnswer(unasked) || (asked.get(name) !== deploy.number && hasKeptRoutes(stack));
+      const mustAsk = needsAnswer(unasked) || (this.#asked.get(name) !== deploy.number && hasKeptRoutes(stack));
       const answer = mustAsk ? ask(name, deploy) : undefined;
       if (mustAsk && answer === undefined) {
         yield;
@@ -100,43 +139,10 @@ export function createDeploysLoop(options: DeploysOptions): LeaderLoop {
       }
       const judged = answer === undefined ? unasked : judgeWith(stack, answer);
       const waitMs = getPollMs(judged);
-      alarms.set(name, waitMs && clock.now() + waitMs);
+      this.#alarms.set(name, waitMs && clock.now() + waitMs);
       yield isNews(stack, judged) ? [{ name, ...(answer && { answer }) }] : undefined;
     }
   }
-
-  function note({ table, before, after }: ChangeEvent): void {
-    if (table !== 'service' && table !== 'task') return;
-    const labels = table === 'service' ? (after ?? before)?.spec.Labels : (after ?? before)?.serviceLabels;
-    const name = labels?.[stackLabel];
-    if (name === undefined || changed.has(name)) return;
-    if (!open.has(name) && (table !== 'service' || after?.stackHistory === before?.stackHistory)) return;
-    changed.add(name);
-    alarms.set(name, clock.now() + (open.get(name) ?? 0) * delayMsPerService);
-  }
-
-  const loop: CommitLoop = new CommitLoop({
-    ...options,
-    name: 'deploys',
-    doing: 'judging deploys',
-    record: (events) => {
-      events.forEach(note);
-      return false;
-    },
-    *markAll() {
-      for (const { spec, stackHistory } of [...store.view.list('service')]) {
-        if (stackHistory !== undefined) due.add(spec.Labels[stackLabel] ?? '');
-        yield;
-      }
-    },
-    run,
-  });
-  const alarms = loop.alarms((name) => due.add(name));
-  const stop = (): Promise<void> => {
-    stopped.abort();
-    return loop.stop();
-  };
-  return { name: loop.name, start: () => loop.start(), stop };
 }
 
 function getPresent({ history }: Stack): DeployRecord | undefined {
