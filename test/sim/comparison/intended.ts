@@ -1,0 +1,137 @@
+/** Recognizes the differences that `accepted.ts` lists. Each function checks the outcome that it accepts. */
+import type { Pair } from './accepted.ts';
+import type { Difference } from './differences.ts';
+import { type Command, down, type Ending } from './list.ts';
+import { listServing } from './mixes.ts';
+import { type InStep, listCommands, listEvents, readTag } from './timeline.ts';
+
+/** A request for an image that a service has never got. */
+interface Dropped extends InStep<Command> {
+  readonly key: string;
+  readonly image: string;
+}
+
+function readAskedImage({ file, line }: Command, key: string): string | undefined {
+  return file?.[key]?.image ?? new RegExp(`--image (\\S+) shop_${key}$`).exec(line)?.[1];
+}
+
+function getSchemaBefore({ outcomes }: Ending, step: number): number {
+  return outcomes[step - 1]?.schema ?? 1;
+}
+
+/** Whether the command has failed. A detached one has if its deploy has, or the migration before it. */
+function hasFailed(ending: Ending, { step, code, line, file, before }: InStep<Command>): boolean {
+  if (!line.includes(' -d')) return code !== 0;
+  if (file !== undefined) return ending.outcomes[step].history[0].Outcome.includes('failed');
+  return readTag(before.migrate.image) > getSchemaBefore(ending, step);
+}
+
+/** Lists what the candidate has dropped up to a step. */
+function listDropped({ candidate }: Pair, at: number): Dropped[] {
+  const failed = listCommands(candidate).filter((one) => one.step <= at && hasFailed(candidate, one));
+  const events = listEvents(candidate).filter(({ step }) => step <= at);
+  return failed.flatMap((command) =>
+    Object.keys(command.before).flatMap((key) => {
+      const image = readAskedImage(command, key);
+      const hasGot = command.after[key].image === image || events.some((one) => one.key === key && one.image === image);
+      return image === undefined || hasGot ? [] : { ...command, key, image };
+    }),
+  );
+}
+
+/** Whether the service serves some of these images and no other, with the password that it has on the base. */
+function servesOnly({ base, candidate }: Pair, at: number, key: string, images: readonly string[]): boolean {
+  const [, password] = base.outcomes[at].serving[key]?.split(' ') ?? [];
+  const containers = candidate.outcomes[at].serving[key]?.split(' + ') ?? [''];
+  return containers.every((parts) => images.some((image) => parts === `${image} ${password}`));
+}
+
+/** Lists the images that the service had in its spec or served before a command. */
+function listImagesBefore({ candidate }: Pair, { step, before, key }: Dropped): string[] {
+  return [before[key].image, ...(step === 0 ? [] : listServing(candidate.outcomes[step - 1], key))];
+}
+
+/** Whether the base has shipped a dropped image or run its migration, and the candidate has what it had. */
+export function staysOut({ at, kind, subject }: Difference, pair: Pair): boolean {
+  if (kind !== 'otherwise') return false;
+  const [before, now] = [pair.base.outcomes[at], pair.candidate.outcomes[at]];
+  const shipped = listDropped(pair, at).filter(({ key, image }) => listServing(before, key).includes(image));
+  if (subject !== 'schema')
+    return shipped.some((one) => one.key === subject && servesOnly(pair, at, subject, listImagesBefore(pair, one)));
+  const isUnchanged = now.schema === getSchemaBefore(pair.candidate, at);
+  return isUnchanged && now.schema < before.schema && shipped.some(({ image }) => readTag(image) === before.schema);
+}
+
+/** Whether an address answers where it led before a deploy that has dropped that service's write. */
+export function keepsAddress({ at, kind, subject }: Difference, pair: Pair): boolean {
+  const [now, earlier] = [at, at - 1].map((step) => pair.candidate.outcomes[step]?.addresses[subject]);
+  if (kind !== 'otherwise' || now === undefined || now.key !== (earlier?.key ?? 'web')) return false;
+  return listDropped(pair, at).some(({ step, key }) => step === at && key === now.key);
+}
+
+/** Finds the step of the last rollback or advice, unless the user has asked for an image since. */
+function findRollback({ list, candidate }: Pair, at: number): number | undefined {
+  for (let step = at; step >= 0; step--) {
+    const { commands, rollback } = candidate.outcomes[step];
+    const isAdvice = list.steps[step].actions.some(({ does }) => does === 'follow the advice');
+    if (isAdvice || rollback !== undefined || commands.some(({ line }) => line.includes(' rollback '))) return step;
+    if (commands.some(({ file, line }) => file !== undefined || line.includes('--image'))) break;
+  }
+  return undefined;
+}
+
+/**
+ * Whether a rollback that follows a dropped release leaves a service on other code than on the base,
+ * which has served before. `returns.ts` and `mixes.ts` check that it is the code of the named deploy.
+ */
+export function returnsPastDropped({ at, kind, subject }: Difference, pair: Pair): boolean {
+  const { candidate } = pair;
+  const step = kind === 'otherwise' ? findRollback(pair, at) : undefined;
+  if (step === undefined || listDropped(pair, step).length === 0) return false;
+  const known = candidate.outcomes.slice(0, step).flatMap((one) => {
+    const isIdle = subject === 'cron' || ['stopped', 'zero'].includes(one.serving[subject]);
+    return isIdle ? one.images[subject] : listServing(one, subject);
+  });
+  return servesOnly(pair, at, subject, [candidate.first[subject]?.image, ...known]);
+}
+
+/** Whether a stack's rollback has refused without a change, after the base has started a dropped image. */
+export function refusesAfterDropped({ at, kind, subject }: Difference, pair: Pair): boolean {
+  if (kind !== 'exit 1' && !(kind === 'refusal' && subject === '--to')) return false;
+  const [first, ...later] = pair.candidate.outcomes[at].commands;
+  const isRefused = first.line === 'stack rollback shop' && first.text.includes('nothing was rolled back');
+  const started = listEvents(pair.base).filter(({ step }) => step < at);
+  const isShipped = ({ key, image }: Dropped) => started.some((one) => one.key === key && one.image === image);
+  return isRefused && later.every(({ code }) => code === 0) && listDropped(pair, at).some(isShipped);
+}
+
+/** Whether the service has started images before their migration, and only such as came by hand before that was changed. */
+function startsAhead({ candidate }: Pair, at: number, key: string | undefined): boolean {
+  const schema = getSchemaBefore(candidate, at);
+  const early = listEvents(candidate).filter(
+    (one) => one.step === at && one.key === key && readTag(one.image) > schema,
+  );
+  const isAhead = ({ image }: (typeof early)[number]) => {
+    const request = listCommands(candidate).find((one) => readAskedImage(one, key) === image);
+    return request.file === undefined && readTag(request.before.migrate.image) < readTag(image);
+  };
+  return early.length > 0 && early.every(isAhead);
+}
+
+/** Whether an image by hand has started at once. With an optional migration that is no harm, but shows. */
+export function isAheadByHand({ at, kind, subject }: Difference, pair: Pair): boolean {
+  if (kind === 'harm') return startsAhead(pair, at, /^(\w+) before its migration$/.exec(subject)?.[1]);
+  if (kind !== 'otherwise' || !startsAhead(pair, at, subject)) return false;
+  const asked = pair.candidate.outcomes[at].commands.map((one) => readAskedImage(one, subject));
+  return servesOnly(pair, at, subject, asked);
+}
+
+/** Whether a rollback fails on a service that is down on both builds, and says that it keeps the newer password. */
+export function keepsPassword({ at, kind }: Difference, { base, candidate }: Pair): boolean {
+  if (kind !== 'exit 1') return false;
+  const [before, now] = [base.outcomes[at], candidate.outcomes[at]];
+  const keeps = (key: string, { rollback }: typeof now) =>
+    rollback?.told.some((line) => line.includes(`shop_${key} keeps the updated content of secret`)) === true;
+  const lost = Object.keys(now.serving).filter((key) => now.serving[key] === down && before.serving[key] === down);
+  return lost.some((key) => keeps(key, now) && !keeps(key, before));
+}
