@@ -43,7 +43,7 @@ export const acceptedKinds: readonly AcceptedKind[] = [
   },
   {
     name: 'a rollback is refused, since a dropped release is no place to leave or to return to',
-    reason: 'Only the base has shipped that release. The command changes nothing, and says why.',
+    reason: 'Only the base has written that release. The command changes nothing, and says why.',
     changelog: 'passes after its deploy has failed ships nothing',
     covers: cases.refusesAfterDropped,
   },

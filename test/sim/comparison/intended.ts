@@ -95,14 +95,16 @@ export function returnsPastDropped({ at, kind, subject }: Difference, pair: Pair
   return servesOnly(pair, at, subject, [candidate.first[subject]?.image, ...known]);
 }
 
-/** Whether a stack's rollback has refused without a change, after the base has started a dropped image. */
+/** Whether a stack's rollback has refused without a change, where the base has a dropped image to undo, or has served it. */
 export function refusesAfterDropped({ at, kind, subject }: Difference, pair: Pair): boolean {
   if (kind !== 'exit 1' && !(kind === 'refusal' && subject === '--to')) return false;
   const [first, ...later] = pair.candidate.outcomes[at].commands;
   const isRefused = first.line === 'stack rollback shop' && first.text.includes('nothing was rolled back');
-  const started = listEvents(pair.base).filter(({ step }) => step < at);
-  const isShipped = ({ key, image }: Dropped) => started.some((one) => one.key === key && one.image === image);
-  return isRefused && later.every(({ code }) => code === 0) && listDropped(pair, at).some(isShipped);
+  const isWritten = ({ key, image }: Dropped) => pair.base.outcomes[at - 1].images[key] === image;
+  const hasServed = ({ key, image }: Dropped) =>
+    pair.base.outcomes.slice(0, at).some((one) => listServing(one, key).includes(image));
+  const dropped = listDropped(pair, at - 1);
+  return isRefused && later.every(({ code }) => code === 0) && (dropped.some(isWritten) || dropped.some(hasServed));
 }
 
 /** Whether the service has started images before their migration, and only such as came by hand before that was changed. */
