@@ -1,7 +1,7 @@
 /** Writes `dist/npm`, the content of the npm package. `npm pack` and `npm run package` run it. */
 import { execFileSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
-import { gzipSync } from 'node:zlib';
+import { brotliCompressSync, constants } from 'node:zlib';
 import { build, transform } from 'esbuild';
 import { installedPath } from '../../src/lib/installation.ts';
 import { type Bundle, bundles } from './bundle.ts';
@@ -19,7 +19,7 @@ async function shrink(bundle: Bundle): Promise<Bundle> {
 }
 
 /** The full bundle is most of the package, and only commands that run for long need it. */
-const unpacker = `const code = require('node:zlib').gunzipSync(require('node:fs').readFileSync(__filename + '.gz'));
+const unpacker = `const code = require('node:zlib').brotliDecompressSync(require('node:fs').readFileSync(__filename + '.br'));
 require('node:vm').compileFunction(String(code), ['require', '__filename', '__dirname'], { filename: __filename })(require, __filename, __dirname);
 `;
 
@@ -30,7 +30,10 @@ writeFiles(`${folder}/program`, {
   // A bundle of its own would take the package over 5 MB.
   'dist/cli/daemon.js': "require('./full.js');\n",
   'dist/cli/full.js': unpacker,
-  'dist/cli/full.js.gz': gzipSync(all.find(({ name }) => name === 'full')?.code ?? ''),
+  'dist/cli/full.js.br': brotliCompressSync(all.find(({ name }) => name === 'full')?.code ?? '', {
+    // The default of 11 makes each install from a git URL much slower.
+    params: { [constants.BROTLI_PARAM_QUALITY]: 9 },
+  }),
   'licenses.txt': collectLicences(all.flatMap(({ inputs }) => inputs)),
 });
 writeFiles(folder, manual());
