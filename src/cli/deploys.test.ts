@@ -173,7 +173,7 @@ describe('files of commands', () => {
     const { run, write, stored } = await cluster();
     const create = () => run('service', 'create', '-d', '--name', 'web', '--env-file', 'e', 'registry.test/x');
     write('e', Buffer.from('A="Müller"\r\n', 'latin1'));
-    expect((await create()).stderr).toContain('e is not UTF-8: save it as UTF-8');
+    expect((await create()).stderr).toContain('e is not UTF-8 in line 1: save it as UTF-8');
     write('e', Buffer.from('\ufeffA="Müller"\r\n', 'utf16le'));
     await create();
     expect(stored('web').spec.TaskTemplate.ContainerSpec.Env).toEqual(['A="Müller"']);

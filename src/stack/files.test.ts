@@ -145,16 +145,22 @@ describe.each([
       expect(await saved(content)).toEqual({ A: 'Müller' });
   });
 
-  test('any other encoding is refused with the name of the file', async () => {
+  test('any other encoding is refused with the file and the line', async () => {
     const ascii = text.replace(/[üß]/g, 'u');
     const utf32 = Buffer.from(Uint32Array.from(`\ufeff${ascii}`, (letter) => letter.charCodeAt(0)).buffer);
     const inComment = Buffer.from(text.replace('Mü', 'Mi'), 'latin1');
-    for (const content of [Buffer.from(text, 'latin1'), inComment, Buffer.from(ascii, 'utf16le'), utf32])
-      await expect(saved(content)).rejects.toThrow(`${name} is not UTF-8: save it as UTF-8`);
+    const line = text.split('\n').findIndex((one) => one.includes('ü')) + 1;
+    for (const content of [Buffer.from(text, 'latin1'), inComment])
+      await expect(saved(content)).rejects.toThrow(`${name} is not UTF-8 in line ${line}: save it as UTF-8`);
+    for (const content of [Buffer.from(ascii, 'utf16le'), utf32])
+      await expect(saved(content)).rejects.toThrow(`${name} has null characters in line 1: save it as UTF-8`);
+    const appended = Buffer.concat([Buffer.from(text), Buffer.from('# more\r\n', 'utf16le')]);
+    await expect(saved(appended)).rejects.toThrow(`${name} has null characters in line ${text.split('\n').length}:`);
   });
 
   test('lines that end in CR are refused, and not read as one', async () => {
-    await expect(saved(text.replaceAll('\n', '\r'))).rejects.toThrow(`${name} has a line that ends in CR`);
+    await expect(saved(text.replaceAll('\n', '\r'))).rejects.toThrow(`${name} has a CR without LF in line 1:`);
+    await expect(saved(`${text}\r`)).rejects.toThrow(`without LF in line ${text.split('\n').length}:`);
   });
 });
 

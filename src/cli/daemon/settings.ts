@@ -6,6 +6,7 @@
 import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
+import { findLine } from '../../lib/decode.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { isPackaged } from '../../lib/installation.ts';
 import { checkSize, codeOf, fileError } from '../../lib/user-file.ts';
@@ -77,7 +78,8 @@ export function parseVariables(text: string): Variables {
  */
 export function withVariables(text: string, variables: Variables): string {
   // Writing the text back would destroy the bytes that were not UTF-8.
-  if (/[\0\ufffd]/.test(text)) throw new ClusterError('invalid', 'daemon.env is not UTF-8: save it as UTF-8');
+  const line = findLine(text, /[\0\ufffd]/);
+  if (line > 0) throw new ClusterError('invalid', `daemon.env is not UTF-8 in line ${line}: save it as UTF-8`);
   const replaced = entriesOf(text).filter(({ name }) => Object.hasOwn(variables, name));
   const kept = [0, ...replaced.map(({ end }) => end)].map((from, at) => text.slice(from, replaced[at]?.start)).join('');
   const added = Object.entries(variables).map(([name, value]) => `${name}="${value.replace(/["\\$`]/g, '\\$&')}"\n`);

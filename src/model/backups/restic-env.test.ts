@@ -34,8 +34,8 @@ test.each([
   ['hush==', 'line 2 sets a variable that is not passed on'],
   ['RESTIC_PASSWORD_COMMAND=hush', 'line 2 sets a variable that is not passed on'],
   ['RESTIC_PASSWORD=', 'it lacks RESTIC_PASSWORD'],
-  ['RESTIC_PASSWORD=hush\ufffd', 'save it as UTF-8'],
-  ['R\0E\0hush', 'save it as UTF-8'],
+  ['RESTIC_PASSWORD=hush\ufffd', 'line 2 is not UTF-8: save it as UTF-8'],
+  ['R\0E\0hush', 'line 2 is not UTF-8: save it as UTF-8'],
   ['RESTIC_PASSWORD=x\nRESTIC_REPOSITORY=https://me:hush@s3.test', 'begin with its kind'],
   ['RESTIC_PASSWORD=x\nRESTIC_REPOSITORY=hush', 'must be an absolute path'],
 ])('%j is refused, and not quoted', (line, why) => {

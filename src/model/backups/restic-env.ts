@@ -26,9 +26,9 @@ const charsMax = 16_384;
 export function parseResticEnv(text: string, what: string): ResticEnv {
   const wrong = (why: string) => invalid(`${what} is no file of restic's variables: ${why}`);
   if (text.length > charsMax) throw wrong(`it has more than ${charsMax} characters`);
-  if (/[\0\ufffd]/.test(text)) throw wrong('save it as UTF-8');
   const env: Record<string, string> = {};
   for (const [at, line] of text.split(/\r\n?|\n/).entries()) {
+    if (/[\0\ufffd]/.test(line)) throw wrong(`line ${at + 1} is not UTF-8: save it as UTF-8`);
     if (/^\s*(#|$)/.test(line)) continue;
     const [, name, rest = ''] = assignment.exec(line.trim()) ?? [];
     if (name === undefined) throw wrong(`line ${at + 1} is not NAME=value`);

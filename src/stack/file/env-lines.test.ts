@@ -49,6 +49,7 @@ describe("Compose's syntax", () => {
     ['A=${NOPE:?give it}', 'A: required variable NOPE is missing a value: give it'],
     ['A=hush${', 'the value of A has an invalid ${…}: for a plain $, put the value in single quotes'],
     ['set A=hush', 'a name cannot contain a space: write NAME=value, or # for a comment'],
+    ['\ufeffA=hush', 'the line has an invisible byte order mark, as where files were joined: type it again'],
     ['hush/hush', 'a name cannot contain "/": write NAME=value, or # for a comment'],
   ])('%j is refused with its line, and without its value', (text, reason) => {
     expect(() => dotenv(`X="1\n2"\n${text}`)).toThrow(new ClusterError('invalid', `f:3: ${reason}`));

@@ -80,7 +80,9 @@ describe("a company's CA", () => {
     expect((await resolve(one.host)).message).toMatch(/unable to verify .*: add its CA to .*\/r\.test:\d+\/ca\.crt or/);
     place(one.host, 'empty.crt', '');
     place(one.host, 'ca.crt', new X509Certificate(ca.pem).raw);
-    expect((await resolve(one.host)).message).toMatch(/ca\.crt is not UTF-8: save it as UTF-8.* convert it to PEM/);
+    expect((await resolve(one.host)).message).toMatch(
+      /ca\.crt is not UTF-8 in line \d+: save it as UTF-8.* convert it to PEM/,
+    );
     place(one.host, 'ca.crt', ca.pem.replaceAll('\n', '\r\n'));
     expect(await resolve(one.host)).toBe(digest);
     expect((await resolve(other.host)).message).toContain('unable to verify');

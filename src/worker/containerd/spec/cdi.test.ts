@@ -40,7 +40,7 @@ test('a node has each GPU of its files once; a file that makes no sense is left 
 const saved = 'kind: a.test/b\ndevices:\n  - name: ü\n';
 
 test.each([
-  ['with CR', saved.replaceAll('\n', '\r'), 'a.yaml has a line that ends in CR'],
+  ['with CR', saved.replaceAll('\n', '\r'), 'a.yaml has a CR without LF in line 1'],
   ['in UTF-16', Buffer.from(`\ufeff${saved}`, 'utf16le'), 'a.test/b=ü'],
   ['in Latin-1', Buffer.from(saved, 'latin1'), 'is not UTF-8'],
   ['with a comment in Latin-1', Buffer.from(saved.replace('ü', 'u # ü'), 'latin1'), 'a.yaml is not UTF-8'],
