@@ -14,6 +14,7 @@ import { serviceRules } from '../../src/model/rules/service.ts';
 import type { Type } from '../../src/model/rules/types.ts';
 import { extensionLabels } from '../../src/model/services/extension-labels.ts';
 import { ownLabels } from '../../src/model/services/labels.ts';
+import { listSecretVariables } from '../../src/model/services/secret-variables.ts';
 import { execute } from '../e2e/hosts.ts';
 import { dockerClients } from '../support/docker-client.ts';
 
@@ -267,6 +268,22 @@ describe.for(clients)('$name', ({ path }) => {
     await deploy(a, {}, secrets);
     await deployWithDocker({});
     expect(readUses()).toEqual([]);
+  });
+
+  withDocker('gives the variable to a new secret at the same target', async () => {
+    const { api, deploy, deployWithDocker, docker, read } = await makeCluster(path);
+    const names = ['v1', 'v2', 'v3'];
+    for (const Name of names) await api.post('/secrets/create', { Name, Data: btoa('x') });
+    const secrets = Object.fromEntries(names.map((name) => [name, { external: true }]));
+    const readSource = () => listSecretVariables(read().spec.TaskTemplate.ContainerSpec).get('URL')?.SecretName;
+    await deploy({ secrets: [{ source: 'v1', target: 'url', 'x-env': 'URL' }] }, {}, secrets);
+    const earlier = { source: 'v1', target: 'earlier' };
+    await deployWithDocker({ secrets: [earlier, { source: 'v2', target: 'url' }] }, {}, secrets);
+    expect(readSource()).toBe('v2');
+    await docker('service update -d --secret-rm v2 --secret-add source=v3,target=url app_a');
+    expect(readSource()).toBe('v3');
+    await docker('service update -d --secret-rm v3 app_a');
+    expect(readSource()).toBeUndefined();
   });
 
   const route = 'a.test:80,tls=off';

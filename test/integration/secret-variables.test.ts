@@ -46,13 +46,15 @@ describe('the value', () => {
     ['a\r\n', 'a'],
     ['\ufeffa', 'a'],
     ['a\n\n', 'a\n'],
+    ['a\nb\n', 'a\nb\n'],
+    ['a\r\nb\r\n', 'a\r\nb\r\n'],
     [' a=b\n{{c}} ', ' a=b\n{{c}} '],
   ])('of %j is %j', (content, value) => {
     expect(read(content)).toBe(`URL=${value}`);
   });
 
-  test('is any text that ends in a newline, without that newline', async () => {
-    const texts = fc.string({ unit: 'binary' }).filter((text) => !/\0|^\ufeff|\r$/.test(text));
+  test('is any single line, without its newline', async () => {
+    const texts = fc.string({ unit: 'binary' }).filter((text) => !/\0|^\ufeff|\r$|\n/.test(text));
     await fc.assert(
       fc.property(texts, (text) => read(`${text}\n`) === `URL=${text}`),
       { seed: 1 },
@@ -60,7 +62,7 @@ describe('the value', () => {
   });
 
   test('is refused if it is no UTF-8', () => {
-    expect(() => read(Buffer.from('caf\xe9', 'latin1'))).toThrow('it is not UTF-8');
+    expect(() => read(Buffer.from('a\ncaf\xe9', 'latin1'))).toThrow('it is not UTF-8 in line 2');
   });
 });
 
@@ -108,6 +110,20 @@ test('the flags add, rotate and remove a variable', async () => {
   await cli('service update -d --secret-rm url web');
   expect(readVariables('web')).toEqual([]);
   expect((await cli('service update -d --config-add source=url,env=URL web')).stderr).toContain('invalid field key');
+});
+
+test.each([
+  ['target=url', ['URL=two']],
+  ['target=/run/secrets/url', ['URL=two']],
+  ['target=url,env=URL', ['URL=two']],
+  ['target=other', []],
+])('a new secret with %s takes the place of a removed one, and sets %j', async (options, variables) => {
+  const { cli, readVariables } = await makeCluster();
+  await cli('secret create url -', 'one');
+  await cli('secret create url2 -', 'two');
+  await cli(`${create} --secret source=url,env=URL x`);
+  expect((await cli(`service update -d --secret-rm url --secret-add source=url2,${options} web`)).code).toBe(0);
+  expect(readVariables('web')).toEqual(variables);
 });
 
 test.each([
