@@ -82,7 +82,11 @@ function fromSpecs(name: string, specs: readonly ServiceSpec[]): Application {
     name,
     nodes: 2,
     async create(cluster) {
-      for (const spec of specs) expect(await cluster.call('service.create', { spec })).toBe('');
+      // As Docker's deploy of the stack would. Without `sent`, a service awaits a new migration.
+      for (const [at, spec] of specs.entries()) {
+        const sent = specs.slice(0, at).map(({ Name }) => Name);
+        expect(await cluster.call('service.create', { spec, sent })).toBe('');
+      }
     },
     update: onEach(`update --no-resolve-image --env-add ${releaseVariable}=2`),
     rollBack: onEach('rollback'),
