@@ -30,3 +30,14 @@ test('a service that awaits a failed migration is named by the rollback, and get
   await rig.world.pass(100_000);
   expect([completions, rig.listRunning()]).toEqual([[], ['api:1']]);
 });
+
+test('the deploy that starts a service after its migration was mended by hand has an entry of its own', async () => {
+  const rig = await Rig.open({ migrate: describeMigration(), api: describeServer('api:1', afterMigration) });
+  rig.services.web = describeServer('web:2', afterMigration);
+  expect((await rig.deploy({ migrate: 'bad:2' })).code).toBe(1);
+  expect((await rig.run('service update --no-resolve-image --image once:3 shop_migrate')).code).toBe(0);
+  expect(rig.listRunning('web')).toEqual([]);
+  const { code, text } = await rig.deploy({ migrate: 'once:3' }, '--rollback-on-failure');
+  expect([code, rig.listRunning('web')], text).toEqual([0, ['web:2']]);
+  expect(await rig.read('stack history --format {{.Outcome}} shop')).toMatch(/^worked\nfailed.*\nworked\n$/);
+});
