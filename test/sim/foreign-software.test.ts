@@ -102,7 +102,7 @@ test.each([
       `service create --no-resolve-image --restart-delay 1s --name web ${flags}`,
     );
     expect([code, count(stderr, 'Ctrl-C is safe'), count(stderr, 'Last output')]).toEqual([1, 1, 1]);
-    expect(stderr).toMatch(new RegExp(`\\| ${output}\n[^]*time left: \\d+ seconds.*Ctrl-C is safe.*\nError: `));
+    expect(stderr).toMatch(new RegExp(`\\| ${output}\n[^]*time left: at most \\d+ seconds.*Ctrl-C is safe.*\nError: `));
   },
 );
 
@@ -110,7 +110,7 @@ test('that wait succeeds if the service recovers', async () => {
   const scene = await Scene.make();
   scene.world.clock.timer(10_000, () => scene.exits.delete('bad'));
   const text = await scene.sh('service create --no-resolve-image --restart-delay 1s --name web bad');
-  expect(text).toMatch(/time left: (9|10) minutes.*converged\n$/s);
+  expect(text).toMatch(/time left: at most (9|10) minutes.*converged\n$/s);
 });
 
 test("a backup saves a stack's volumes in a row, databases first, and a restore says that they may differ", async () => {

@@ -68,7 +68,7 @@ export async function listWaysOut(
 }
 
 export function describeWayBack(command: string): string {
-  return `The deploy has failed. To roll it back, run "${command}"`;
+  return `To roll the deploy back, run "${command}"`;
 }
 
 /** Points to the failed migrations that the command has not waited for, and so has not shown. */
