@@ -13,6 +13,9 @@ import { withVersions } from '../../src/model/services/file-versions.ts';
 import { putDependenciesFirst } from '../../src/tasks/releases/dependencies.ts';
 import { addRotation } from '../../src/tasks/releases/rotation.ts';
 import { completed, describeServer, describeShop, healthy, Rig } from './releases/rig.ts';
+import * as waitingWrites from './waiting-writes.ts';
+
+const { checkWaitingWrites } = waitingWrites;
 
 type Edit = (tx: Transaction) => void;
 
@@ -47,6 +50,12 @@ function changeService(tx: Transaction, key: string, change: object): void {
 
 /** Stores what an earlier leader would leave, and lets today's take over before any loop sees it. */
 async function upgrade(rig: Rig, edit: Edit = storeHolds, convertedUpTo = lastReleaseCount): Promise<void> {
+  // An earlier release writes each spec before its turn, so that one commit is not judged.
+  const check = vi.spyOn(waitingWrites, 'checkWaitingWrites').mockImplementation((world, events, view) => {
+    if (events.some(({ table, after }) => table === 'cluster' && after.convertedUpTo === convertedUpTo))
+      check.mockRestore();
+    else checkWaitingWrites(world, events, view);
+  });
   const spy = vi.spyOn(MemoryStore.prototype, 'transact').mockImplementationOnce(function (this: MemoryStore) {
     spy.mockRestore();
     return this.transact((tx) => {

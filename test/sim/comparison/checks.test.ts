@@ -4,6 +4,7 @@ import * as outcomes from '../../../src/tasks/releases/deploy-outcome.ts';
 import * as waits from '../../../src/tasks/releases/next.ts';
 import * as returning from '../../../src/tasks/releases/stack-return.ts';
 import { completed, describeServer, describeShop } from '../releases/rig.ts';
+import * as waitingWrites from '../waiting-writes.ts';
 import { listFindings } from './checks.ts';
 import type { Action, Ending, List } from './list.ts';
 import { playList } from './player.ts';
@@ -51,6 +52,8 @@ describe('no code before its migration', () => {
   });
 
   test.each([true, false])('a write that does not wait is found (required: %s)', async (required) => {
+    // The simulator's own check would end the list first.
+    vi.spyOn(waitingWrites, 'checkWaitingWrites').mockReturnValue();
     vi.spyOn(waits, 'findNextWait').mockImplementation((view, service, now) =>
       service.next?.spec === undefined ? findNextWait(view, service, now) : undefined,
     );
