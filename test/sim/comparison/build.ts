@@ -3,7 +3,6 @@ import { type ChildProcess, execFileSync, fork } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
   appendFileSync,
-  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -47,7 +46,7 @@ function runGit(...args: readonly string[]): Buffer {
 }
 
 /** Unpacks a commit with its own simulator and raft-ts, adds today's player, and returns its root. */
-function unpackCommit(name: string): string {
+async function unpackCommit(name: string): Promise<string> {
   const commit = `${runGit('rev-parse', '--verify', `${name}^{commit}`)}`.trim();
   const root = join(projectDir, cacheFolder, commit);
   if (!existsSync(root)) {
@@ -60,7 +59,11 @@ function unpackCommit(name: string): string {
     symlinkSync('../packages/raft-ts', join(draft, 'node_modules/raft-ts'));
     renameSync(draft, root);
   }
-  for (const file of playerFiles) cpSync(join(projectDir, 'test/sim', file), join(root, 'test/sim', file));
+  // Another run may be bundling these files just now.
+  for (const file of playerFiles) {
+    const text = readFileSync(join(projectDir, 'test/sim', file), 'utf8');
+    await writeAtomically(join(root, 'test/sim', file), text, { durable: false, shared: true });
+  }
   return root;
 }
 
@@ -111,7 +114,7 @@ export class Build {
 
   /** Prepares a commit, or without one the files of this tree as they are. */
   static async prepare(commit?: string): Promise<Build> {
-    const root = commit === undefined ? projectDir : unpackCommit(commit);
+    const root = commit === undefined ? projectDir : await unpackCommit(commit);
     const bundle = await bundlePlayer(root);
     const [folder, key] = [join(root, cacheFolder), hash(bundle + readFileSync(installedPath('package-lock.json')))];
     mkdirSync(folder, { recursive: true });
