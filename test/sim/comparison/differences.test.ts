@@ -46,6 +46,13 @@ test.each([
   ['a loss after a gain', [outage, {}], [{}, outage], 'worse', ['down']],
   ['other code', [{}], [stale], 'otherwise', ['otherwise']],
   ['a route to another service', [{}], [route({ key: 'worker' })], 'otherwise', ['otherwise']],
+  [
+    'a route to a stopped service',
+    [{ serving: { web: 'web:2 first', tool: 'stopped' } }],
+    [{ serving: { web: 'web:2 first', tool: 'stopped' }, ...route({ key: 'tool', isServed: false }) }],
+    'otherwise',
+    ['otherwise'],
+  ],
   ['another schema', [{}], [{ schema: 1 }], 'otherwise', ['otherwise']],
   ['other code beside a better exit code', [{ code: 1 }], [stale], 'otherwise', ['otherwise']],
   ['other code before a gain', [{}, outage], [stale, {}], 'otherwise', ['otherwise']],

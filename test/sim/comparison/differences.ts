@@ -54,7 +54,11 @@ function listChanged(one: Outcome, other: Outcome): string[] {
 
 function listLossesOfStep(base: Outcome, candidate: Outcome, at: number): Difference[] {
   const changed = listChanged(base, candidate);
-  const isClosed = (name: string) => base.addresses[name]?.isServed && !candidate.addresses[name].isServed;
+  // An address that leads to a service which the user has turned off is no more down than that service.
+  const isClosed = (name: string) => {
+    const { key, isServed } = candidate.addresses[name] ?? {};
+    return base.addresses[name]?.isServed && !isServed && !['stopped', 'zero'].includes(candidate.serving[key]);
+  };
   const lost = changed.filter((key) => (candidate.serving[key] === down && key in base.serving) || isClosed(key));
   const harms = candidate.harms.filter((harm) => !base.harms.includes(harm));
   const { route } = candidate.addresses;

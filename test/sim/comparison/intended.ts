@@ -95,11 +95,11 @@ export function returnsPastDropped({ at, kind, subject }: Difference, pair: Pair
   return servesOnly(pair, at, subject, [candidate.first[subject]?.image, ...known]);
 }
 
-/** Whether a stack's rollback has refused without a change, where the base has a dropped image to undo, or has served it. */
+/** Whether a rollback has refused without a change, where the base has a dropped image to undo, or has served it. */
 export function refusesAfterDropped({ at, kind, subject }: Difference, pair: Pair): boolean {
   if (kind !== 'exit 1' && !(kind === 'refusal' && subject === '--to')) return false;
   const [first, ...later] = pair.candidate.outcomes[at].commands;
-  const isRefused = first.line === 'stack rollback shop' && first.text.includes('nothing was rolled back');
+  const isRefused = first.line.includes(' rollback ') && /nothing was rolled back|is already in use/.test(first.text);
   const isWritten = ({ key, image }: Dropped) => pair.base.outcomes[at - 1].images[key] === image;
   const hasServed = ({ key, image }: Dropped) =>
     pair.base.outcomes.slice(0, at).some((one) => listServing(one, key).includes(image));
