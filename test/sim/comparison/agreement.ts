@@ -124,9 +124,11 @@ function checkLateStarts(deploy: Deploy): Complaint[] {
     events.some((one) => one.does === does && one.key === key && one.image === file[key].image && !isLate(one));
   const isDenied = list.steps[deploy.step].actions.some(({ does }) => does === 'deny');
   // The deploy has written such a service before it failed, unless that had to wait for the migration.
+  // A deploy to stopped services, the migration among them, takes effect at their start.
+  const isPrepared = hasDone('completes', 'migrate') || deploy.before.migrate.isStopped === true;
   const mayBeWritten = (key: string) =>
     (isIdle(deploy, key) || (isDenied && key === 'added')) &&
-    (findDependency(list, key, 'migrate') !== 'required' || hasDone('completes', 'migrate'));
+    (findDependency(list, key, 'migrate') !== 'required' || isPrepared);
   const again = listCommands(ending).filter(({ beganAt }) => beganAt > deploy.beganAt);
   return Object.entries(file).flatMap(([key, { image }]) => {
     const first = events.find((one) => one.key === key && one.image === image);

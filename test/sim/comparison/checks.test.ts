@@ -70,14 +70,21 @@ describe('the exit code, the history and what runs', () => {
     ['a release that crashes', crash],
     ['a written service that recovers', [[refuseUntilMend('web:2', 'web'), ...deploy('once:2', 'web:2')], tenMinutes]],
     ['a stopped stack', [run('stack stop shop'), deploy('once:2', 'bad:2'), run('stack start shop'), tenMinutes]],
+    [
+      'a stopped stack whose site starts before its migration',
+      [run('stack stop shop'), deploy('once:2', 'web:2'), run('service start shop_web'), run('stack start shop')],
+    ],
   ])('%s passes', async (_, steps) => {
     expect(await find(describeList(steps))).toEqual([]);
   });
 
-  test('a failed release that goes out by itself is found', async () => {
+  test.each([
+    ['a site that runs', lateMigration, 1],
+    ['a stopped site', [run('service stop shop_web'), ...lateMigration, run('service start shop_web')], 2],
+  ])('a failed release that reaches %s is found', async (_, steps, number) => {
     vi.spyOn(waits, 'isFinal').mockReturnValue(false);
-    const finding = 'agreement: the deploy of step 1 has failed, but web starts web:2 afterwards';
-    expect(await find(describeList(lateMigration))).toContain(finding);
+    const finding = `agreement: the deploy of step ${number} has failed, but web starts web:2 afterwards`;
+    expect(await find(describeList(steps))).toContain(finding);
   });
 
   test('a history that calls a crash worked is found', async () => {
