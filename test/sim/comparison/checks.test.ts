@@ -2,9 +2,10 @@
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import * as outcomes from '../../../src/tasks/releases/deploy-outcome.ts';
 import * as waits from '../../../src/tasks/releases/next.ts';
+import * as offers from '../../../src/tasks/releases/rollback-advice.ts';
 import * as returning from '../../../src/tasks/releases/stack-return.ts';
 import { completed, describeServer, describeShop } from '../releases/rig.ts';
-import * as waitingWrites from '../waiting-writes.ts';
+import * as invariant from '../waiting-writes.ts';
 import { listFindings } from './checks.ts';
 import type { Action, Ending, List } from './list.ts';
 import { playList } from './player.ts';
@@ -52,8 +53,8 @@ describe('no code before its migration', () => {
   });
 
   test.each([true, false])('a write that does not wait is found (required: %s)', async (required) => {
-    // The simulator's own check would end the list first.
-    vi.spyOn(waitingWrites, 'checkWaitingWrites').mockReturnValue();
+    // The simulator's own invariant would end the list first.
+    vi.spyOn(invariant, 'checkWaitingWrites').mockReturnValue();
     vi.spyOn(waits, 'findNextWait').mockImplementation((view, service, now) =>
       service.next?.spec === undefined ? findNextWait(view, service, now) : undefined,
     );
@@ -164,8 +165,9 @@ describe('the way back', () => {
     expect(await find(advice)).toEqual([]);
   });
 
-  test('an advised rollback that changes nothing is found', async () => {
-    mutateReturn((stack, one, to) => ({ ...findReturn(stack, one, to), spec: one.spec }));
-    expect((await find(advice)).filter((one) => one.startsWith('advice: web is down'))).toHaveLength(1);
+  test('a deploy that leaves the site down and advises nothing is found', async () => {
+    vi.spyOn(offers, 'isRollbackOffered').mockReturnValue(false);
+    vi.spyOn(offers, 'adviseRollback').mockReturnValue([]);
+    expect(await find(advice)).toEqual(['advice: web is down without advice']);
   });
 });
