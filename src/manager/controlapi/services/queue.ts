@@ -21,7 +21,14 @@ import type { AwaitedChange, NextSpec, WriteRecords } from '../../../model/servi
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { runsOnce } from '../../../tasks/releases/change.ts';
 import { isRun } from '../../../tasks/releases/dependencies.ts';
-import { type AskedWrite, isInDeploy, listExpectedChanges, listOpenChanges } from '../../../tasks/releases/next.ts';
+import {
+  type AskedWrite,
+  isInDeploy,
+  listExpectedChanges,
+  listOpenChanges,
+  listUnreleasedTakers,
+  noteChange,
+} from '../../../tasks/releases/next.ts';
 import type { Transaction } from '../../store/port.ts';
 import { queueWrite, writeWaitingRotation } from '../../writes/next.ts';
 import { omitNext, writeSpec } from '../../writes/service.ts';
@@ -132,7 +139,11 @@ function writeNew(tx: Transaction, service: Service, request: SpecRequest, isRel
   const judged = { mounts: service.spec.TaskTemplate.ContainerSpec.Mounts ?? [], leaves };
   const write = { spec, records, judged, ...defined({ limitedTo }), at: tx.now };
   const runsCode = bringsCode(service, spec) || (isRelease && runsOnce(tx, service));
-  const after = runsCode ? listAwaitedChanges(tx, service, write, request, isRelease) : [];
+  const takers = listUnreleasedTakers(tx, service, write).filter((one) => isInDeploy(one, service, write));
+  const after = [
+    ...(runsCode ? listAwaitedChanges(tx, service, write, request, isRelease) : []),
+    ...takers.map(noteChange),
+  ];
   // A plan judges the stack as it will be in the end, so it writes each spec at once.
   const isPlan = records.step?.Number === 0;
   if (after.length > 0) checkWaitingSize(spec, service.spec);
