@@ -6,14 +6,13 @@ import { lookup } from '../../model/lookup.ts';
 import type { Service } from '../../model/objects.ts';
 import { noteScaling } from '../../model/releases/revisions.ts';
 import { keepAccessRules } from '../../model/releases/rollback.ts';
-import { isPaused } from '../../model/releases/update.ts';
 import { withVersions } from '../../model/services/file-versions.ts';
 import type { NextFailure, NextSpec, WriteRecords } from '../../model/services/service.ts';
 import type { ServiceMode, ServiceSpec } from '../../model/spec.ts';
 import type { Transaction } from '../store/port.ts';
 import { recordLateStep } from './deploys.ts';
 import { recorded } from './records.ts';
-import { writeRotation, writeSpec } from './service.ts';
+import { writeAddresses, writeRotation, writeSpec } from './service.ts';
 
 /**
  * Stores the write beside the service. Only its `auth` and `allow` are written at once, so that a
@@ -31,11 +30,7 @@ export function queueWrite(
   const records = defined({ by, step });
   const guarded = keepAccessRules(service.spec, [next.spec]);
   if (guarded === service.spec) return tx.update('service', recorded(queued, service, records, tx.now));
-  writeSpec(tx, queued, guarded, records);
-  // Nobody has asked for another attempt at the code of a paused update.
-  const { updateStatus, updateProgress } = service;
-  if (isPaused(service))
-    tx.update('service', { ...lookup(tx, 'service', service.id), ...defined({ updateStatus, updateProgress }) });
+  writeAddresses(tx, queued, guarded, records);
 }
 
 /** Returns the service without its record, for the write that fulfils it. */

@@ -105,6 +105,8 @@ export interface ApiServiceReturn {
   readonly Keeps?: readonly FileVersion[];
   /** Its present routes and ports that stay, because a removed service had them in the deploy. */
   readonly KeepsAddresses?: readonly string[];
+  /** The deploy lacked it. These are its routes and ports that go back to other services. */
+  readonly HandsBack?: readonly string[];
   /** The other images that may have run on its volumes since. */
   readonly LaterWriters?: readonly string[];
   /** With `LaterWriters`: the return undoes more than the last deploy. */
@@ -119,7 +121,7 @@ export interface RollbackTarget {
   readonly deploy?: number;
   /** With `to`, which is then ignored: the spec stays, a waiting write goes, and a job ends. */
   readonly takeBack?: boolean;
-  /** The deploy to which the service's stack is returning. */
+  /** The deploy to which the stack is returning. A service that it lacked does its `HandsBack`. */
   readonly toDeploy?: number;
   /** With `toDeploy`: the secrets return too. */
   readonly withSecrets?: boolean;

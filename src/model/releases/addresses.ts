@@ -5,7 +5,7 @@
  */
 
 import { formatRoute, routeAddress } from '../routes/route.ts';
-import { proxyPorts, routesOf } from '../routes/routing.ts';
+import { proxyPortOf, proxyPorts, routesOf } from '../routes/routing.ts';
 import { ownLabels } from '../services/labels.ts';
 import { removedNamesMax, type Service } from '../services/service.ts';
 import type { PortConfig, ServiceSpec } from '../spec.ts';
@@ -86,4 +86,37 @@ export function keepAddresses(earlier: ServiceSpec, present: ServiceSpec, addres
     ...(routes.length > 0 && { Labels: { ...earlier.Labels, [ownLabels.routes.name]: label } }),
     ...(ports.length > 0 && { EndpointSpec: { ...earlier.EndpointSpec, Ports } }),
   };
+}
+
+/** Returns the spec without the routes and ports that have these addresses. */
+export function omitAddresses(spec: ServiceSpec, addresses: readonly string[]): ServiceSpec {
+  const { [ownLabels.routes.name]: _, ...others } = spec.Labels;
+  const [routes, ports] = [routesOf(spec), spec.EndpointSpec?.Ports ?? []];
+  const kept = routes.filter((route) => !addresses.includes(routeAddress(route)));
+  const Labels = { ...others, ...(kept.length > 0 && { [ownLabels.routes.name]: kept.map(formatRoute).join(' ') }) };
+  const Ports = ports.filter((port) => !addresses.includes(formatPort(port)));
+  return {
+    ...spec,
+    ...(kept.length < routes.length && { Labels }),
+    ...(Ports.length < ports.length && { EndpointSpec: { ...spec.EndpointSpec, Ports } }),
+  };
+}
+
+/**
+ * Lists the addresses of `holder` that another service needs to go from `present` to `earlier`. Any
+ * route needs the ports of the proxy. A port that both have now is one on different hosts.
+ */
+export function listContested(
+  holder: ServiceSpec,
+  present: ServiceSpec,
+  earlier: ServiceSpec | undefined,
+): readonly string[] {
+  if (earlier === undefined) return [];
+  const [shared, needed] = [listAddresses(present), listAddresses(earlier)];
+  const ofProxy = routesOf(earlier).length > 0 ? proxyPorts.map((port) => `tcp/${port}`) : [];
+  return listAddresses(holder).filter((address) =>
+    isPort(address)
+      ? ofProxy.includes(address) || (needed.includes(address) && !shared.includes(address))
+      : needed.includes(address) || proxyPortOf(earlier) !== undefined,
+  );
 }

@@ -2,7 +2,9 @@
 
 import { defined } from '../../../lib/defined.ts';
 import { ClusterError, invalid, toClusterError } from '../../../lib/errors.ts';
+import { sameService } from '../../../model/equal.ts';
 import { lookup } from '../../../model/lookup.ts';
+import type { ControlRequest } from '../../../model/messages/control.ts';
 import type { Service } from '../../../model/objects.ts';
 import { findHistory, findPoint } from '../../../model/releases/deploys.ts';
 import { currentRevision, modeBefore, revisionsOf, withPresentNetworks } from '../../../model/releases/revisions.ts';
@@ -20,6 +22,8 @@ import { isUnreleased } from '../../../model/services/next-spec.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { chooseRollbackOrder } from '../../../scheduler/index.ts';
 import { runsOnce } from '../../../tasks/releases/change.ts';
+import { omitDueAddresses } from '../../../tasks/releases/hand-back.ts';
+import type { StackRecord } from '../../../tasks/releases/later-files.ts';
 import { isMigration } from '../../../tasks/releases/migration.ts';
 import { findReturn } from '../../../tasks/releases/stack-return.ts';
 import { describeFailed, describeKept, findWayBack, type WayBack } from '../../../tasks/releases/way-back.ts';
@@ -27,7 +31,7 @@ import type { Store, Transaction } from '../../store/port.ts';
 import { cancelJob, cancelMigrations } from '../../writes/cancellation.ts';
 import { recorded } from '../../writes/records.ts';
 import { keepRevision } from '../../writes/revisions.ts';
-import { omitNext, writeService } from '../../writes/service.ts';
+import { omitNext, writeAddresses, writeService } from '../../writes/service.ts';
 import { checkVersion, type Handler } from '../context.ts';
 import { warnOfExposures } from '../routes/exposure.ts';
 import { listVolumeWarnings } from '../volumes/warnings.ts';
@@ -47,6 +51,8 @@ export const rollbackService: Handler<'service.rollback'> = async ({ store }, re
     });
   }
   const { to = 0, deploy, toDeploy, withSecrets } = request;
+  if (toDeploy !== undefined && findPoint(lookup(store.view, 'service', request.id), toDeploy) === undefined)
+    return store.transact((tx) => handBack(tx, request, toDeploy));
   return rollBack(store, request, (tx, service) => {
     if (toDeploy !== undefined) return inDeploy(tx, service, toDeploy, withSecrets);
     return deploy === undefined ? { spec: revisionOf(tx, service, to), to } : beforeDeploy(tx, service, deploy);
@@ -166,14 +172,32 @@ function restored(tx: Transaction, { id, spec }: Service, earlier: ServiceSpec, 
   }
 }
 
-function inDeploy(tx: Transaction, service: Service, number: number, withSecrets = false): WayBack {
-  const { Name, Labels } = service.spec;
+/** Reads the service's stack. Errors: `conflict`, unless it returns to that deploy. */
+function readReturning(tx: Transaction, { spec: { Name, Labels } }: Service, number: number): StackRecord {
   const history = findHistory([...tx.servicesBy('history', Labels[stackLabel] ?? '')]);
   if (history?.returningTo !== number)
     throw new ClusterError('conflict', `the stack of ${Name} is not returning to deploy ${number}, or no longer`);
-  const way = findReturn({ view: tx, now: tx.now, history }, service, number, withSecrets);
-  if (way === undefined) throw new ClusterError('not_found', `deploy ${number} has no service ${Name}`);
+  return { view: tx, now: tx.now, history };
+}
+
+function inDeploy(tx: Transaction, service: Service, number: number, withSecrets = false): WayBack {
+  const way = findReturn(readReturning(tx, service, number), service, number, withSecrets);
+  if (way === undefined) throw new ClusterError('not_found', `deploy ${number} has no service ${service.spec.Name}`);
   return way;
+}
+
+/** Takes the others' addresses from a service that the deploy lacked. It starts no code. */
+function handBack(
+  tx: Transaction,
+  { id, version, by }: ControlRequest<'service.rollback'>,
+  number: number,
+): { warnings: string[] } {
+  const service = lookup(tx, 'service', id);
+  checkVersion(service, version);
+  const services = [...tx.servicesOfStack(service.spec.Labels[stackLabel] ?? '')];
+  const spec = omitDueAddresses({ ...readReturning(tx, service, number), services }, service, number);
+  if (!sameService(spec, service.spec)) writeAddresses(tx, service, spec, defined({ by }));
+  return { warnings: [] };
 }
 
 function beforeDeploy(tx: Transaction, service: Service, number: number): WayBack {
