@@ -112,3 +112,17 @@ test.each([
   await exit(0, rig.deploy({ migrate: 'once:4' }));
   expect([describeSite(rig), rig.listRunning()]).toEqual(['shop_web 10.0.0.0/8', [old, 'web:2']]);
 });
+
+test('a service that has taken the route keeps it in its own rollback, until the stack goes back', async () => {
+  const describeTaker = (keys: object = {}) =>
+    describeServer('web:1', { ...afterMigration, ...keys }, { failure_action: 'rollback' });
+  const old = describeServer('old:1', { ...afterMigration, 'x-routes': [guarded] });
+  const rig = await Rig.open({ migrate: { image: 'once:1', restart: 'no' }, old, web: describeTaker() });
+  rig.services.old = describeServer('old:1', afterMigration);
+  rig.services.web = describeTaker({ 'x-routes': [open, 'b.test:80,tls=off'] });
+  await exit(1, rig.deploy({ migrate: 'once:2', old: 'old:2', web: 'bad:2' }));
+  expect([describeSite(rig), listBoth(rig)]).toEqual(['shop_web 10.0.0.0/8', [[], ['a.test']]]);
+  expect(rig.listRunning()).toEqual(['old:2', 'web:1']);
+  await exit(0, rig.run(rollback));
+  expect([describeSite(rig), listBoth(rig)]).toEqual(['shop_old 10.0.0.0/8', [['a.test'], []]]);
+});
