@@ -63,12 +63,10 @@ describe('a stopped worker starts on the release that the others run', () => {
     await expectStart(rig);
   });
 
-  test('after the rollback that its failed start advises', async () => {
+  test('without any rollback', async () => {
     const rig = await openAtSecondRelease();
     await rig.deploy(failingRelease);
-    const { text } = await rig.run('service start shop_worker');
-    expect((await rig.run(/"tscluster (\w+ rollback [^"]+)"/.exec(text)[1])).code).toBe(0);
-    expect(rig.listRunning()).toEqual(['pg:1', 'web:2', 'worker:2']);
+    await expectStart(rig);
   });
 
   test('if it shares its image with the web service', async () => {
