@@ -51,7 +51,7 @@ export async function listWaysOut(
   const back =
     blocked.length === 0
       ? describeWaysBack(services.filter(needsOwn))
-      : [describeWaysOut(blocked, [...broken, ...services])];
+      : [describeWaysOut(blocked, [...broken, ...services], wayBack)];
   const isNamed = wayBack === undefined || back.some((line) => line.includes(`"${wayBack}"`));
   const exposed = services.filter((service) => {
     const wait = findWait(service);
@@ -97,14 +97,15 @@ function findRequiredDependency(service: ApiService): string | [] {
   return ownLabels.optionalDependencies.read(readLabels(service)).includes(name) ? [] : name;
 }
 
-function describeWaysOut(blocked: readonly ApiService[], all: readonly ApiService[]): string {
+function describeWaysOut(blocked: readonly ApiService[], all: readonly ApiService[], wayBack?: string): string {
   const dropped = blocked.filter(({ ServiceStatus }) => ServiceStatus?.Queued !== undefined);
   const unstarted = blocked.filter(({ ServiceStatus }) => ServiceStatus?.Queued === undefined);
   if (dropped.length === 0 && unstarted.every((one) => findWait(one)?.NeedsStart)) {
     const stopped = new Set(unstarted.flatMap((one) => findWait(one)?.Dependency ?? []));
     return `To let ${listNames(unstarted)} start, run "tscluster service start ${[...stopped].join(' ')}"`;
   }
-  const back = quoteRollbacks(all);
+  // The services may have been read before the deploy's outcome, and then advise nothing.
+  const back = quoteRollbacks(all) || (wayBack === undefined ? '' : `"${wayBack}"`);
   return [
     ...(dropped.length === 0 ? [] : [`The update of ${listNames(dropped)} was dropped`]),
     ...(unstarted.length === 0 ? [] : [`The new tasks of ${listNames(unstarted)} do not start`]),
