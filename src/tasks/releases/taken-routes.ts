@@ -14,7 +14,7 @@ import type { ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { findDeployedRevision } from './deploy-progress.ts';
 
-/** Returns `earlier` with the routes that the service has taken over in its stack's present deploy. */
+/** Returns `earlier` with the routes that the service has taken over in the present deploy. */
 export function keepTakenRoutes(view: ClusterView, service: Service, earlier: ServiceSpec): ServiceSpec {
   const stack = [...view.servicesOfStack(service.spec.Labels[stackLabel] ?? '')];
   const history = findHistory(stack);
