@@ -22,7 +22,9 @@ export function keepTakenRoutes(view: ClusterView, service: Service, earlier: Se
   // The earlier code may need the ports of the proxy itself.
   if (follows === undefined || proxyPortOf(earlier) !== undefined) return earlier;
   const others = stack.filter(({ id }) => id !== service.id);
-  const givers = others.flatMap((one) => findDeployedRevision(view, one, follows)?.spec ?? []);
+  const givers = others.flatMap((one) =>
+    mayReturn(one) ? [] : (findDeployedRevision(view, one, follows)?.spec ?? []),
+  );
   const given = new Set(givers.flatMap(listAddresses));
   const served = new Set([earlier, ...others.map(({ spec }) => spec)].flatMap(listAddresses));
   const taken = routesOf(service.spec)
@@ -31,4 +33,9 @@ export function keepTakenRoutes(view: ClusterView, service: Service, earlier: Se
     .filter((address) => given.has(address) && !served.has(address));
   // The deploy may have dropped a password that only its new code can do without.
   return keepAddresses(earlier, keepAccessRules(service.spec, [...givers, service.spec]), taken);
+}
+
+/** Whether the service may still roll back by itself, which would give it its routes again. */
+function mayReturn({ spec, updateStatus }: Service): boolean {
+  return spec.UpdateConfig?.FailureAction === 'rollback' && (updateStatus?.state ?? 'updating') === 'updating';
 }
