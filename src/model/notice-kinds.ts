@@ -98,7 +98,6 @@ const rules = {
   bridge: note,
   'other-name': note,
   'way-out': note,
-  'foreign-name': { ...warning, due: 'change' },
   'network-drift': warning,
   'unreachable-dns': warning,
   'closed-port': warning,

@@ -368,17 +368,6 @@ const rows: Readonly<Record<string, Row>> = {
     says: /has 5 addresses.*run fewer tasks/,
     remedy: (p) => p.set('a', { deploy: { replicas: 2 } }),
   },
-  'foreign-name': {
-    async provoke(p) {
-      await p.shell.ok('network create -d overlay a-proxy');
-      p.file.networks = { 'a-proxy': { external: true } };
-      const other = { services: { db: { image: 'x', networks: ['a-proxy'] } }, networks: p.file.networks };
-      await p.shell.ok('stack deploy -d --resolve-image never -c - blog', JSON.stringify(other));
-      p.set('a', { networks: ['default', 'a-proxy'], environment: { DB: 'db' } });
-    },
-    says: /"db" leads to blog_db/,
-    remedy: (p, text) => p.set('a', { environment: { DB: /write (\S+) in its place/.exec(text)[1] } }),
-  },
 };
 
 test('every refusal and every foreseen failure has a row', () => {

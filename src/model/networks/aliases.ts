@@ -1,43 +1,35 @@
 /**
- * Decides which aliases of a service count. On a shared network, an alias could otherwise take any
- * name away from other services. Pure.
+ * Decides which aliases of a service other stacks see. On a shared network, an alias could
+ * otherwise take any name away from their services. Pure.
  */
 import type { Service } from '../services/service.ts';
 
 type Aliased = Pick<Service, 'spec' | 'admittedAliases'>;
 
-/** An alias in a service's spec that does not count on this network. */
-export interface IdleAlias {
-  readonly serviceName: string;
-  readonly networkId: string;
-  readonly alias: string;
-}
-
+/** Lists the aliases that every task on the network sees. */
 export function listAliases({ spec, admittedAliases }: Aliased, networkId: string): readonly string[] {
   return (spec.TaskTemplate.Networks ?? [])
     .flatMap(({ Target, Aliases = [] }) => (Target === networkId ? Aliases : []))
     .filter((alias) => admittedAliases?.[networkId]?.includes(alias) ?? true);
 }
 
-export function listIdleAliases(service: Aliased): readonly IdleAlias[] {
-  const { spec, admittedAliases = {} } = service;
-  return Object.keys(admittedAliases).flatMap((networkId) =>
-    listAliases({ spec }, networkId)
-      .filter((alias) => !listAliases(service, networkId).includes(alias))
-      .map((alias) => ({ serviceName: spec.Name, networkId, alias })),
-  );
+/** Lists the other aliases of the spec on the network, which only the service's stack sees. */
+export function listPrivateAliases(service: Aliased, networkId: string): readonly string[] {
+  if (service.admittedAliases?.[networkId] === undefined) return [];
+  const admitted = listAliases(service, networkId);
+  return listAliases({ spec: service.spec }, networkId).filter((alias) => !admitted.includes(alias));
 }
 
-/** Warns of the aliases that count on none of the service's networks. */
-export function warnOfIdleAliases(service: Aliased | undefined): readonly string[] {
+/** Warns of the aliases that are private on all of the service's networks. */
+export function warnOfPrivateAliases(service: Aliased | undefined): readonly string[] {
   if (service?.admittedAliases === undefined) return [];
   const { Name, TaskTemplate } = service.spec;
   const { Networks = [] } = TaskTemplate;
-  const counted = Networks.flatMap(({ Target }) => listAliases(service, Target));
-  const idle = new Set(Networks.flatMap(({ Aliases = [] }) => Aliases).filter((alias) => !counted.includes(alias)));
-  return [...idle].map(
+  const admitted = Networks.flatMap(({ Target }) => listAliases(service, Target));
+  const hidden = Networks.flatMap(({ Aliases = [] }) => Aliases).filter((alias) => !admitted.includes(alias));
+  return [...new Set(hidden)].map(
     (alias) =>
-      `the name "${alias}" does not lead to ${Name}, because a limited access adds no name to another stack's network: use ${Name}, or a network of its own stack. Or, with full access, take it off that network and add it again`,
+      `the name "${alias}" leads to ${Name} only within its stack, because a limited access adds no name to another stack's network: in other stacks, use ${Name}. Or, with full access, take it off that network and add it again`,
   );
 }
 

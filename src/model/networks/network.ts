@@ -133,6 +133,8 @@ export function listBackends<T extends Pick<TaskRecord, 'serviceId' | 'active' |
 export interface ServiceRecord {
   readonly id: string;
   readonly name: string;
+  /** The stack whose names its tasks find first. A one-off has that of its original. */
+  readonly stack?: string;
   readonly mode: 'vip' | 'dnsrr';
   /** The service's networks, with its virtual IPs (none for `dnsrr`) and aliases. */
   readonly networks: readonly ServiceNetwork[];
@@ -144,6 +146,8 @@ export interface ServiceRecord {
 
 export interface ServiceNetwork extends NetworkAddresses {
   readonly aliases: readonly string[];
+  /** Further aliases, which only the tasks of its stack see. Absent: none. */
+  readonly privateAliases?: readonly string[];
 }
 
 /** All records that a node has received, merged. */

@@ -1,6 +1,6 @@
 /**
  * The latest network state from the managers. A task waits here until this node has a subnet and
- * knows the task's networks.
+ * knows the task's networks and stack.
  */
 import { ClusterError } from '../../lib/errors.ts';
 import { Signal } from '../../lib/signal.ts';
@@ -22,17 +22,19 @@ export class KnownState {
   }
 
   /**
-   * Waits until this node has a subnet and knows the task's networks, and returns the node's
-   * record.
+   * Waits until this node has a subnet and knows the task's networks and stack, and returns the
+   * node's record.
    * Errors: `cancelled` when the signal aborts, and the reason that was passed to `cancel`.
    */
-  async selfFor({ taskId, attachments }: SandboxRequest, signal: AbortSignal): Promise<SelfRecord> {
+  async selfFor(request: SandboxRequest, signal: AbortSignal): Promise<SelfRecord> {
+    const { taskId, attachments } = request;
     const cancelled = new AbortController();
     this.#waiting.set(taskId, cancelled);
     let self: SelfRecord | undefined;
     const isKnown = () => {
       ({ self } = this.#current);
-      return self !== undefined && attachments.every(({ networkId }) => this.#current.networks.has(networkId));
+      const hasNetworks = attachments.every(({ networkId }) => this.#current.networks.has(networkId));
+      return self !== undefined && hasNetworks && !mayMistakeNames(this.#current, request);
     };
     try {
       await this.#changed.until(isKnown, AbortSignal.any([signal, cancelled.signal]));
@@ -52,6 +54,18 @@ export class KnownState {
   cancelAll(reason: ClusterError): void {
     for (const waiting of this.#waiting.values()) waiting.abort(reason);
   }
+}
+
+/**
+ * Whether the task's first query could lead to another stack. Only its record tells DNS its stack,
+ * and the assignment can overtake that record.
+ */
+function mayMistakeNames({ tasks, services }: NetworkState, { taskId, attachments }: SandboxRequest): boolean {
+  if (attachments.length === 0 || tasks.has(taskId)) return false;
+  const networkIds = new Set(attachments.map(({ networkId }) => networkId));
+  return services
+    .values()
+    .some(({ stack, networks }) => stack !== undefined && networks.some(({ networkId }) => networkIds.has(networkId)));
 }
 
 export function unwanted(cause: unknown): ClusterError {

@@ -1,7 +1,7 @@
 /** The warnings that a write of a service gives to every client. */
 
 import { socketWarnings } from '../../../model/api-socket.ts';
-import { warnOfIdleAliases } from '../../../model/networks/aliases.ts';
+import { warnOfPrivateAliases } from '../../../model/networks/aliases.ts';
 import { isStopped } from '../../../model/services/stopped.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { spreadLevels } from '../../../model/values/constraint.ts';
@@ -35,7 +35,7 @@ export function updateWarnings(
       ? [`service ${spec.Name} stays stopped until "tscluster service start ${spec.Name}"`]
       : []),
     ...warnOfSuspendingSpec(tx, spec, tx.now),
-    ...warnOfIdleAliases(tx.serviceByName(spec.Name)),
+    ...warnOfPrivateAliases(tx.serviceByName(spec.Name)),
     ...(isStep ? [] : listNewShortages(tx, spec, before)),
     ...routeWarnings(tx, spec),
     ...warnOfOddBlanks(spec),

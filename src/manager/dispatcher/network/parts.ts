@@ -119,8 +119,9 @@ function bytesOf(item: Item): number {
     return recordBytes + addressBytes * item.attachments.length + charsOf(item.names) + ownPortsBytes;
   }
   if ('ports' in item) {
-    const aliases = item.networks.reduce((sum, network) => sum + charsOf(network.aliases), 0);
-    return recordBytes + addressBytes * (item.networks.length + item.ports.length) + aliases;
+    const aliases = item.networks.flatMap((network) => [...network.aliases, ...(network.privateAliases ?? [])]);
+    const nameBytes = charsOf(aliases) + (item.stack?.length ?? 0);
+    return recordBytes + addressBytes * (item.networks.length + item.ports.length) + nameBytes;
   }
   if (!('vni' in item)) return recordBytes;
   const reserved = item.subnets.reduce((sum, subnet) => sum + 1 + (subnet.reserved?.length ?? 0), 0);

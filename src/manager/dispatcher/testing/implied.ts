@@ -8,6 +8,8 @@ import { isRecord } from '../../../lib/record.ts';
 import type { NetworkState } from '../../../model/networks/network.ts';
 import type { NetworkAddresses, Node, Service, Task } from '../../../model/objects.ts';
 import { routesOf } from '../../../model/routes/routing.ts';
+import { stackLabel } from '../../../model/services/labels.ts';
+import { originOf } from '../../../model/services/one-off.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { identifyRelease } from '../../../tasks/releases/identity.ts';
 
@@ -84,6 +86,7 @@ export function impliedState(view: ClusterView, nodeId: string): ImpliedState {
       .map((service) => ({
         id: service.id,
         name: service.spec.Name,
+        ...defined({ stack: (originOf(service.spec.Labels)?.serviceLabels ?? service.spec.Labels)[stackLabel] }),
         mode: service.spec.EndpointSpec?.Mode || 'vip',
         networks: serviceNetworks(service).map((networkId) => ({
           networkId,

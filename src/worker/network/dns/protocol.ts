@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import type { Changes } from './records.ts';
 
 /** A process with another version of the protocol is replaced. */
-export const protocolVersion = 3;
+export const protocolVersion = 4;
 /** The most records per message. The process applies a message without yielding. */
 export const recordsPerLine = 500;
 const lineBytesMax = 16 * 1024 * 1024;

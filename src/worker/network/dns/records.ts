@@ -3,9 +3,10 @@
  * This is far less than the node knows: no peers, no ports, no endpoints without networks. Pure.
  */
 
-import type { NetworkRecord, ServiceRecord, TaskRecord } from '../../../model/networks/network.ts';
+import { defined } from '../../../lib/defined.ts';
+import type { NetworkRecord, NetworkState, ServiceRecord, TaskRecord } from '../../../model/networks/network.ts';
 import { parseAddress, withoutPrefix } from '../../../model/values/ip.ts';
-import type { Desired, SandboxRecord } from '../parts.ts';
+import type { Desired } from '../parts.ts';
 
 /** A container that may send queries. */
 export interface AskerRecord {
@@ -15,10 +16,17 @@ export interface AskerRecord {
   readonly gateway: string;
   /** Its networks, in lookup order. Without any, it cannot resolve cluster names. */
   readonly networks: readonly string[];
+  /** Absent: its service is in no stack. */
+  readonly member?: StackMember;
   /** Resolvers of the task for all other names. Absent: the host's. */
   readonly resolvers?: readonly string[];
   /** All its networks are internal, so its queries are never forwarded. */
   readonly internal: boolean;
+}
+
+export interface StackMember {
+  readonly stack: string;
+  readonly serviceId: string;
 }
 
 export interface NamedNetwork {
@@ -33,11 +41,18 @@ export interface NetworkAddresses {
   readonly addresses: readonly string[];
 }
 
+export interface AliasedAddresses extends NetworkAddresses {
+  readonly aliases: readonly string[];
+  /** Only the service's stack sees these. */
+  readonly privateAliases?: readonly string[];
+}
+
 export interface NamedService {
   readonly id: string;
   readonly name: string;
+  readonly stack?: string;
   readonly mode: 'vip' | 'dnsrr';
-  readonly networks: readonly (NetworkAddresses & { readonly aliases: readonly string[] })[];
+  readonly networks: readonly AliasedAddresses[];
 }
 
 export interface NamedEndpoint {
@@ -84,8 +99,9 @@ export class Deriver {
   readonly #endpoints = new Derived(endpointOf);
   #askers: ReadonlyMap<string, AskerRecord> = new Map();
 
-  records({ sandboxes, state }: Desired): NameRecords {
-    this.#askers = keepEqual(this.#askers, askersOf(sandboxes, state.networks));
+  records(desired: Desired): NameRecords {
+    const { state } = desired;
+    this.#askers = keepEqual(this.#askers, askersOf(desired, this.#askers));
     return {
       askers: this.#askers,
       networks: this.#networks.of(state.networks),
@@ -172,18 +188,30 @@ function same(old: unknown, record: unknown): boolean {
 }
 
 function askersOf(
-  sandboxes: ReadonlyMap<string, SandboxRecord>,
-  networks: ReadonlyMap<string, NetworkRecord>,
+  { sandboxes, state }: Desired,
+  before: ReadonlyMap<string, AskerRecord>,
 ): ReadonlyMap<string, AskerRecord> {
   const askers = new Map<string, AskerRecord>();
   for (const { taskId, gateway, attachments, nameservers } of sandboxes.values()) {
     if (gateway === undefined) continue;
     const ids = attachments.map(({ networkId }) => networkId);
-    const internal = ids.length > 0 && ids.every((id) => networks.get(id)?.internal === true);
+    const internal = ids.length > 0 && ids.every((id) => state.networks.get(id)?.internal === true);
     const resolvers = nameservers.length === 0 ? {} : { resolvers: nameservers.filter(isReachable) };
-    askers.set(taskId, { id: taskId, gateway: withoutPrefix(gateway), networks: ids, ...resolvers, internal });
+    const member = findMember(state, taskId, before.get(taskId)?.member);
+    const asker = { id: taskId, gateway: withoutPrefix(gateway), networks: ids, ...resolvers, internal };
+    askers.set(taskId, { ...asker, ...defined({ member }) });
   }
   return askers;
+}
+
+/**
+ * Finds the task's stack and service. A container outlives its records while it stops, and then
+ * stays in the stack that it had.
+ */
+function findMember(state: NetworkState, taskId: string, before: StackMember | undefined): StackMember | undefined {
+  const service = state.services.get(state.tasks.get(taskId)?.serviceId ?? '');
+  if (service === undefined) return before;
+  return service.stack === undefined ? undefined : { stack: service.stack, serviceId: service.id };
 }
 
 /**
@@ -198,16 +226,18 @@ function networkOf({ id, name, subnets }: NetworkRecord): NamedNetwork {
   return { id, name, subnets: subnets.map(({ subnet }) => subnet) };
 }
 
-function serviceOf({ id, name, mode, networks }: ServiceRecord): NamedService | undefined {
+function serviceOf({ id, name, stack, mode, networks }: ServiceRecord): NamedService | undefined {
   if (networks.length === 0) return undefined;
   return {
     id,
     name,
+    ...defined({ stack }),
     mode,
-    networks: networks.map(({ networkId, addresses, aliases }) => ({
+    networks: networks.map(({ networkId, addresses, aliases, privateAliases }) => ({
       networkId,
       addresses: addresses.map(withoutPrefix),
       aliases,
+      ...defined({ privateAliases }),
     })),
   };
 }

@@ -2,13 +2,14 @@
  * The DNS records visible to each container. Everything is indexed by network and name, so a change
  * of one service or task touches only its own entries. Pure.
  *
- * A container resolves the names on its own networks. If several define a name, the first network
- * wins, as in Docker. Services and their aliases come before tasks of the same name.
+ * A container resolves the names on its own networks, and those of its own stack first. If several
+ * networks define a name, the first wins, as in Docker. Services and their aliases come before
+ * tasks of the same name.
  */
 
 import { listBackends } from '../../../model/networks/network.ts';
 import { type Block, contains, formatAddress, parseAddress, parseBlock } from '../../../model/values/ip.ts';
-import type { AskerRecord, Changes, NamedEndpoint, NamedNetwork, NamedService } from './records.ts';
+import type { AliasedAddresses, AskerRecord, Changes, NamedEndpoint, NamedNetwork, NamedService } from './records.ts';
 
 /**
  * How long answers live, in seconds. Another task may get a freed address after a minute
@@ -35,9 +36,12 @@ export interface Pointer {
 
 interface ServiceEntry {
   readonly id: string;
-  /** The service's name and aliases, in lower case. */
+  /** The service's name and the aliases that every asker sees, in lower case. */
   readonly names: readonly string[];
+  /** The names that its stack sees, which include the private aliases. Empty without a stack. */
+  readonly stackNames: readonly string[];
   readonly name: string;
+  readonly stack: string | undefined;
   readonly mode: 'vip' | 'dnsrr';
   readonly addresses: Family;
 }
@@ -55,6 +59,12 @@ interface EndpointEntry {
 interface Family {
   readonly v4: readonly string[];
   readonly v6: readonly string[];
+}
+
+/** A name to look for on one network. */
+interface Search {
+  readonly network: NetworkNames;
+  readonly base: string;
 }
 
 const tasksPrefix = 'tasks.';
@@ -87,22 +97,24 @@ export class Zone {
    * empty lists if the name has no address.
    */
   addresses(asker: AskerRecord, name: string): Addresses | undefined {
-    const plain = canonicalName(name);
     const networks = this.#networksOf(asker);
-    for (const { base, suffix } of splits(plain)) {
-      for (const network of networks) {
-        if (suffix !== undefined && network.name !== suffix) continue;
-        const found = network.find(base, asker.id);
-        if (found !== undefined) return found;
-      }
+    const searches: Search[] = [];
+    for (const { base, suffix } of splits(canonicalName(name))) {
+      for (const network of networks)
+        if (suffix === undefined || network.name === suffix) searches.push({ network, base });
     }
-    return undefined;
+    const { id, member } = asker;
+    if (member === undefined) return findFirst(searches, id);
+    // The members of one database in several stacks find each other by a name that they all have.
+    if (searches.some(({ network, base }) => network.isNameOf(base, asker)))
+      return findFirst(searches, id) ?? findFirst(searches, id, member.stack);
+    return findFirst(searches, id, member.stack) ?? findFirst(searches, id);
   }
 
   /** Whether the name is an alias or a hostname with a dot, which may also exist outside. */
   isPublicName(asker: AskerRecord, name: string): boolean {
     const plain = canonicalName(name);
-    return plain.includes('.') && this.#networksOf(asker).some((network) => network.isChosenName(plain));
+    return plain.includes('.') && this.#networksOf(asker).some((network) => network.isChosenName(plain, asker));
   }
 
   /** Looks up a reverse name. Returns undefined if the address is on no network of the asker. */
@@ -143,8 +155,8 @@ export class Zone {
   #putService(service: NamedService): void {
     this.#removeService(service.id);
     this.#services.set(service.id, service);
-    for (const { networkId, addresses, aliases } of service.networks) {
-      this.#change(networkId, (names) => names.addService(service, aliases, addresses));
+    for (const attachment of service.networks) {
+      this.#change(attachment.networkId, (names) => names.addService(service, attachment));
     }
   }
 
@@ -191,6 +203,7 @@ class NetworkNames {
   readonly #services = new Map<string, ServiceEntry>();
   readonly #endpoints = new Map<string, EndpointEntry>();
   readonly #servicesByName = new Index<ServiceEntry>();
+  readonly #servicesByStackName = new Index<ServiceEntry>();
   readonly #endpointsByName = new Index<EndpointEntry>();
   readonly #endpointsByService = new Index<EndpointEntry>();
   readonly #byAddress = new Index<ServiceEntry | EndpointEntry>();
@@ -205,12 +218,15 @@ class NetworkNames {
     this.#blocks = (network?.subnets ?? []).flatMap((subnet) => parseBlock(subnet) ?? []);
   }
 
-  addService({ id, name, mode }: NamedService, aliases: readonly string[], addresses: readonly string[]): void {
+  addService({ id, name, stack, mode }: NamedService, attachment: AliasedAddresses): void {
+    const { aliases, privateAliases = [], addresses } = attachment;
     this.removeService(id);
     const names = [...new Set([name, ...aliases].map(canonicalName))];
-    const entry: ServiceEntry = { id, name, names, mode, addresses: byFamily(addresses) };
+    const stackNames = stack === undefined ? [] : [...new Set([...names, ...privateAliases.map(canonicalName)])];
+    const entry: ServiceEntry = { id, name, stack, names, stackNames, mode, addresses: byFamily(addresses) };
     this.#services.set(id, entry);
     for (const each of names) this.#servicesByName.add(each, entry);
+    for (const each of stackNames) this.#servicesByStackName.add(formatKey(stack, each), entry);
     for (const address of all(entry.addresses)) this.#byAddress.add(address, entry);
   }
 
@@ -219,6 +235,7 @@ class NetworkNames {
     if (entry === undefined) return;
     this.#services.delete(id);
     for (const each of entry.names) this.#servicesByName.remove(each, entry);
+    for (const each of entry.stackNames) this.#servicesByStackName.remove(formatKey(entry.stack, each), entry);
     for (const address of all(entry.addresses)) this.#byAddress.remove(address, entry);
   }
 
@@ -241,14 +258,15 @@ class NetworkNames {
     for (const address of all(entry.addresses)) this.#byAddress.remove(address, entry);
   }
 
-  find(name: string, askerId: string): Addresses | undefined {
-    const services = this.#servicesByName.get(name);
+  /** Looks up a name among those of one stack, or else among those that every asker sees. */
+  find(name: string, askerId: string, stack?: string): Addresses | undefined {
+    const services = this.#listServices(name, stack);
     if (services.length > 0) return this.#ofServices(services);
     if (name.startsWith(tasksPrefix)) {
-      const behind = this.#servicesByName.get(name.slice(tasksPrefix.length));
+      const behind = this.#listServices(name.slice(tasksPrefix.length), stack);
       if (behind.length > 0) return answer(this.#tasksOf(behind), ttl.task);
     }
-    const endpoints = this.#endpointsByName.get(name);
+    const endpoints = this.#listEndpoints(name, stack);
     if (endpoints.length === 0) return undefined;
     // A starting task has its name, because members of a quorum need each other to become healthy.
     // But tasks can share a hostname, and then the clients are better off with an active task.
@@ -260,8 +278,17 @@ class NetworkNames {
     );
   }
 
+  /** Whether the name leads to the asker itself, or to its service. */
+  isNameOf(name: string, { id, member }: AskerRecord): boolean {
+    const { stackNames = [] } = this.#services.get(member?.serviceId ?? '') ?? {};
+    if (stackNames.includes(name)) return true;
+    if (name.startsWith(tasksPrefix) && stackNames.includes(name.slice(tasksPrefix.length))) return true;
+    return this.#endpoints.get(id)?.names.some((own) => canonicalName(own) === name) === true;
+  }
+
   /** Whether a user has chosen the name. A task's first name, such as `web.1.ID`, is generated. */
-  isChosenName(name: string): boolean {
+  isChosenName(name: string, { member }: AskerRecord): boolean {
+    if (member !== undefined && this.#listServices(name, member.stack).length > 0) return true;
     const isHostname = ({ names: [generated = ''] }: EndpointEntry) => canonicalName(generated) !== name;
     return this.#servicesByName.get(name).length > 0 || this.#endpointsByName.get(name).some(isHostname);
   }
@@ -278,6 +305,17 @@ class NetworkNames {
 
   covers(address: string): boolean {
     return this.#blocks.some((block) => contains(block, address));
+  }
+
+  #listServices(name: string, stack: string | undefined): readonly ServiceEntry[] {
+    return stack === undefined ? this.#servicesByName.get(name) : this.#servicesByStackName.get(formatKey(stack, name));
+  }
+
+  #listEndpoints(name: string, stack: string | undefined): readonly EndpointEntry[] {
+    if (stack === undefined) return this.#endpointsByName.get(name);
+    // A hostname with a dot is a site's domain, which a shared proxy may have as an alias.
+    if (name.includes('.')) return [];
+    return this.#endpointsByName.get(name).filter(({ serviceId }) => this.#services.get(serviceId)?.stack === stack);
   }
 
   #ofServices(services: readonly ServiceEntry[]): Addresses {
@@ -318,6 +356,19 @@ class Index<V> {
     set?.delete(value);
     if (set?.size === 0) this.#sets.delete(key);
   }
+}
+
+function findFirst(searches: readonly Search[], askerId: string, stack?: string): Addresses | undefined {
+  for (const { network, base } of searches) {
+    const found = network.find(base, askerId, stack);
+    if (found !== undefined) return found;
+  }
+  return undefined;
+}
+
+/** Joins a stack and a name. The length keeps two pairs apart, whatever characters they have. */
+function formatKey(stack: string | undefined, name: string): string {
+  return `${name.length} ${name}${stack ?? ''}`;
 }
 
 /** Returns the name in lower case, without the dot at the end. Names are compared in this form. */
