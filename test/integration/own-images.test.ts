@@ -133,7 +133,10 @@ describe('a private file in an image', () => {
     const { code, stderr } = await cli('stack deploy -d --build private');
     expect(code).toBe(1);
     expect(stderr).toContain('the file of the secret "key" is in the image private/web:latest, as /www/key.txt: ');
-    expect(stderr).toContain(`as /www/.env: add the line ".env" to ${dir}/.dockerignore, or add "!.env" there`);
+    expect(stderr).toContain(
+      `as /www/.env: give web the key "env_file: .env" if the program needs these settings, and add the line ".env" to ${dir}/.dockerignore, or add "!.env" there`,
+    );
+    expect(stderr).toContain('each access that may deploy can then read');
     expect(stderr).not.toContain('plum');
     expect(await state()).toEqual(before);
     arrange({ '.dockerignore': '.env\nkey.txt' }, { 'www/index.html': 'hi' });
@@ -166,6 +169,12 @@ describe('a private file in an image', () => {
     expect(stderr.match(/(?<=is in the image .* add the line )".*" to [^,]*/g)).toEqual(
       Object.keys(files).map((name) => `"${name}" to ${dir}/api/.dockerignore`),
     );
+    expect(stderr.match(/(?<="env_file: )[^"]*/g)).toEqual(['api/.env', 'api/settings']);
+  });
+
+  test('an ignore file in UTF-16 is named as the cause', async () => {
+    arrange({ '.env': env, '.dockerignore': Buffer.from('\ufeff.env\r\n', 'utf16le') }, { 'app/.env': env });
+    expect((await dryRun()).stderr).toContain('.dockerignore as UTF-8 with the line ".env" (its line 1 has null');
   });
 
   test('is found in a compressed layer, below a layer that deletes it, through a link, and in an allowed folder', async () => {

@@ -40,7 +40,7 @@ export async function checkPrivateCopies(builds: readonly CheckedBuild[]): Promi
     for (const { of, path } of await findCopies(image, exposed)) {
       const shownPath = Buffer.from(posix.join('/', path), 'latin1').toString();
       const text = printable(
-        `${of.what} is in the image ${build.image}, as ${shownPath}: ${of.remedy}, or add "${of.exception}" there if the image needs the file`,
+        `${of.what} is in the image ${build.image}, as ${shownPath}: ${of.remedy}, or add "${of.exception}" there if the image needs the file, which each access that may deploy can then read, even a limited one`,
       );
       if (of.names.map(toByteString).includes(posix.basename(path))) refusals.add(text);
       else if (of.isEnvFile && !isTemplateName(path))

@@ -206,7 +206,9 @@ test.each([
   [{ security_opt: ['seccomp:p.json'] }, /"seccomp:p.json" is not supported/],
 ])('%j is refused for a new service, and only noted for one that runs', async (keys, refusal) => {
   const app = await project(one(keys));
-  expect(await app.deploy()).toMatchObject({ ...says(1, refusal), stdout: '' });
+  const refused = await app.deploy();
+  expect(refused).toMatchObject({ ...says(1, refusal), stdout: '' });
+  expect(refused.stderr).not.toContain('has no effect');
   app.write(one({ post_start: [], security_opt: ['seccomp=unconfined', 'seccomp=builtin'] }));
   expect((await app.deploy()).code).toBe(0);
   app.write(one(keys));
