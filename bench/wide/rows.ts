@@ -216,7 +216,7 @@ export const untimed: Readonly<Record<string, readonly string[]>> = {
   'needs real hosts': ['install', 'daemon'],
   'needs files, which the containers and volumes of dev lack': [
     ...['cp', 'volume export', 'volume import', 'volume restore'],
-    ...['backups check', 'backups ls', 'backups resume', 'backups run'],
+    ...['backups check', 'backups ls', 'backups resume', 'backups rm', 'backups run'],
   ],
   'is refused by dev, which sends no messages': ['notify test'],
   'needs an API on the network, which dev lacks': ['access create', 'access rm', 'access update'],

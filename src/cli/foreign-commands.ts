@@ -71,6 +71,7 @@ const backupsVerbs: Readonly<Record<string, readonly string[]>> = {
   ls: ['ls', 'list', 'show', 'status'],
   check: ['check'],
   resume: ['resume'],
+  rm: ['rm', 'remove'],
 };
 
 /**

@@ -95,6 +95,42 @@ for (const restic of ['this system', 'Debian 13'] as const) {
       expect([stored('data'), stored('index'), stored('locks')]).toEqual([...before, []]);
     });
 
+    testOn(restic)('erases bytes that share a pack with those of another volume, or fails', async () => {
+      const { open, server, stored, byHand } = await siteOf(restic);
+      const { repository } = open();
+      await repository.create(signal);
+      // No chunk is larger than 8 MiB, so the two archives share their first ones and no more.
+      const [common, secret] = [Buffer.concat(Array(90).fill(content)), randomBytes(100_000)];
+      await repository.save(header, Readable.from([common, secret]), signal);
+      const [id] = stored('snapshots').map((path) => path.slice(-64));
+      const kept = Buffer.concat([common, content]);
+      await repository.save({ ...header, path: '/volume-other.tar' }, Readable.from(kept), signal);
+      const [{ content: blobs }] = (await byHand('cat', 'blob', (await byHand('cat', 'snapshot', id)).tree)).nodes;
+      const indexes = await Promise.all(stored('index').map((path) => byHand('cat', 'index', path.slice(-64))));
+      const pack = indexes.flatMap(({ packs }) => packs).find((one) => one.blobs.some((b) => b.id === blobs.at(-1)));
+      const { offset } = pack.blobs.find((blob) => blob.id === blobs.at(-1));
+      const sealed = server.files.get(`/data/${pack.id}`).subarray(offset, offset + 64);
+      const isStored = () => [...server.files.values()].some((file) => file.includes(sealed));
+      expect(pack.blobs.length).toBeGreaterThan(1);
+
+      // Append-only storage. restic 0.14 repeats each refused deletion for most of a minute.
+      if (isAll || restic === 'Debian 13') {
+        server.rules.refused = /^DELETE \/(?!locks)/;
+        await expect(repository.erase([id], signal)).rejects.toThrow(/403/);
+        server.rules.refused = /^DELETE \/data/;
+        await expect(repository.erase([id], signal)).rejects.toThrow(/has not deleted.*403/);
+        expect(isStored()).toBe(true);
+        server.rules.refused = undefined;
+      }
+      await repository.erase(stored('snapshots').length === 2 ? [id] : [], signal);
+      const [left, ...others] = await repository.snapshots(signal);
+      expect([isStored(), others]).toEqual([false, []]);
+      expect((await buffer(repository.read(left, signal))).equals(kept)).toBe(true);
+      // A new encryption would hide the blob from the search above.
+      const now = await Promise.all(stored('index').map((path) => byHand('cat', 'index', path.slice(-64))));
+      expect(JSON.stringify(now)).not.toContain(blobs.at(-1));
+    });
+
     testOn()('goes on saving where nothing can be deleted, and leaves no exclusive lock there', async () => {
       const { repository, server, id } = await withSnapshot(restic);
       server.rules.refused = /^DELETE/;

@@ -21,7 +21,7 @@ const restic = (words: string) => site.laptop.ok(`set -a; . ./restic.env; restic
 
 /** Follows the blocks from a laptop that talks to host `on`, with `words` replaced in them. */
 async function follow(on: number, blocks: readonly Block[], words: Readonly<Record<string, string>> = {}) {
-  const replace = (text: string) => text.replace(/\bhost\d|SNAPSHOTS?/g, (word) => words[word] ?? word);
+  const replace = (text: string) => text.replace(/\bhost\d|SNAPSHOT/g, (word) => words[word] ?? word);
   const guide = new Guide(site.hosts, { laptop: site.laptop });
   await guide.run(undefined, `export TSCLUSTER_HOST=ssh://admin@host${on}`);
   await guide.follow(
@@ -120,8 +120,7 @@ describe.skipIf(lacks('restic') || lacks('pg_ctlcluster'))('the shop', () => {
 
   test('erases its old volume from the backups, which stay usable', async () => {
     await host(2).ok(['volume', 'rm', 'shop_data']);
-    const SNAPSHOTS = (await listSnapshots()).map(({ short_id }) => short_id).join(' ');
-    await follow(2, blocksIn('docs/reference/backups.md', 'Erase a deleted volume from the backups'), { SNAPSHOTS });
+    await follow(2, blocksIn('docs/reference/backups.md', 'Erase a deleted volume from the backups'));
     expect(await listSnapshots()).toEqual([]);
     expect(await restic('prune --dry-run --max-unused 0')).toMatch(/total prune: +0 blobs/);
     expect(await host(2).ok(['backups', 'check'])).toContain('is whole');

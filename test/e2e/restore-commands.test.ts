@@ -76,10 +76,27 @@ describe.skipIf(lacks('restic'))('two services with one volume', () => {
     expect(await rows()).toBe('today\n');
   });
 
+  test('a restore under a new name leaves the tasks alone, and backups rm erases only that volume', async () => {
+    await ok('exec app.1 touch /tmp/same-container');
+    await ok('volume restore --as scratch data');
+    const mount = '--mount source=scratch,target=/d';
+    await ok(`service create --stop-grace-period 0s --update-monitor 100ms ${mount} --name look busybox sleep 1d`);
+    expect([await ok('exec look.1 cat /d/rows'), await rows()]).toEqual(['saved\n', 'today\n']);
+    await ok('exec app.1 rm /tmp/same-container');
+    await ok('backups run');
+    await ok('service rm look');
+    await until('the volume is free', () => ok('volume rm scratch'));
+    await ok('backups rm --force scratch');
+    expect((await site.byHand('restic snapshots --json')).stdout).not.toContain('scratch');
+    expect(await ok('backups check')).toMatch(/read data.*is whole/s);
+    await ok('backups run');
+  });
+
   test('a rehearsal cannot write to a folder of the real cluster, and says how to use a copy', async () => {
     const spare = host(3);
     writeFileSync(folder('share/upload'), '');
     const { stderr } = await spare.cli(['restore', '--from', site.envFile(), '--rehearse']);
+    expect((await spare.cli(['backups', 'rm', '--force', 'data'])).stderr).toContain('is a rehearsal');
     await spare.ok(['volume', 'restore', '--all']);
     await spare.ok(['service', 'start', 'app']);
     expect((await spare.cli(['exec', 'app.1', 'rm', '-f', '/share/upload'])).stderr).toContain('Read-only');

@@ -24,6 +24,10 @@ const dayMs = 86_400_000;
 export class SimRepository {
   /** `full`: it takes no snapshot. `damaged`: each read fails after its last byte. */
   fault: 'stalls' | 'fails' | 'full' | 'damaged' | undefined;
+  /** What happens to the prune of an erasure, after its snapshots are gone. */
+  pruning: 'stalls' | 'fails' | undefined;
+  /** An erasure has removed its snapshots, and not yet their data. */
+  hasUnusedData = false;
   /** Another program prunes it. */
   isLocked = false;
   /** How often it was checked without a snapshot. */
@@ -111,6 +115,17 @@ export class SimRepository {
         if (self.fault === 'damaged') throw failed('ciphertext verification failed');
       },
       forget: (ids, signal) => reach(signal).then(() => this.#forget(ids)),
+      erase: async (ids, signal) => {
+        await reach(signal);
+        if (this.isLocked) throw failed('repository is already locked exclusively');
+        this.changes.push('erase');
+        this.snapshots = this.snapshots.filter(({ id }) => !ids.includes(id));
+        this.hasUnusedData = true;
+        do await reach(signal);
+        while (this.pruning === 'stalls');
+        if (this.pruning === 'fails') throw failed('403 Forbidden');
+        this.hasUnusedData = false;
+      },
     };
   }
 

@@ -13,6 +13,7 @@ import type { Target } from '../service/wait/target.ts';
 
 interface Options extends WaitOptions {
   readonly all?: true;
+  readonly as?: string;
   readonly at?: string;
   readonly detach?: true;
   readonly force?: true;
@@ -29,6 +30,7 @@ export function define(command: Command, ctx: Context): void {
     .usage('[OPTIONS] VOLUME\n        tscluster volume restore [OPTIONS] --all')
     .argument('[volume]')
     .option('-a, --all', 'Restore every lost volume that has a backup, but none that was removed')
+    .option('--as <name>', 'Restore into a new volume of this name, and leave VOLUME and its services as they are')
     .option('--at <id>', 'Use this backup instead of the newest (see "tscluster backups ls")')
     .option('-d, --detach', 'Do not wait for the services to run on the restored files')
     .option('-f, --force', 'Do not ask before replacing files that a node has; they stay as an old copy')
@@ -42,6 +44,7 @@ async function restore(ctx: Context, volume: string | undefined, options: Option
   if (!volume === !all) throw new CliError('Error: name one volume, or use --all for those that are lost');
   if (all && force) throw new CliError('Error: --all replaces no files, so it takes no --force: name the volume');
   if (at === '' || node === '') throw new CliError(`Error: ${at === '' ? '--at' : '--node'} is empty`);
+  if (options.as !== undefined) return restoreAs(ctx, volume, options.as, options);
   const { backups } = await ctx.client();
   const asked = { ...(volume ? { volume } : { all: true as const }), at, node, partial };
   const following = { ifCutOff, warn: createWarner(ctx) };
@@ -60,6 +63,18 @@ async function restore(ctx: Context, volume: string | undefined, options: Option
       `The restore is complete. The update of ${ref} had stalled before, so not all of its tasks may run: Ctrl-C ends the wait for them.\n`,
     );
   await waitForServices(ctx, targets, options);
+}
+
+async function restoreAs(ctx: Context, volume: string | undefined, name: string, options: Options): Promise<void> {
+  const { at, node, force, partial } = options;
+  if (!volume) throw new CliError('Error: --as takes one volume, and not --all');
+  if (name === '') throw new CliError('Error: --as is empty');
+  if (force || partial)
+    throw new CliError(`Error: --as replaces no files, so it takes no ${force ? '--force' : '--partial'}`);
+  const { backups } = await ctx.client();
+  await followJob(ctx, await backups.restoreAs(volume, name, { at, node }), {
+    ifCutOff: `Volume ${name} either has all files of the backup, or was not made: see "tscluster volume ls".`,
+  });
 }
 
 /**

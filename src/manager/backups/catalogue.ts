@@ -85,6 +85,15 @@ export interface Run extends RunMark {
   readonly volumes: readonly SavedVolume[];
 }
 
+export interface Catalogue {
+  /** All snapshots, including those of other clusters and programs. */
+  readonly snapshots: readonly Snapshot[];
+  /** The runs of this cluster only. */
+  readonly runs: readonly Run[];
+  /** Why runs may be missing. */
+  readonly doubt: string | undefined;
+}
+
 type Header = Omit<Snapshot, 'id'>;
 type Tags = Readonly<Record<string, string | number | readonly string[]>>;
 
@@ -139,6 +148,11 @@ export class RunWriter {
 
 export function filterOwnSnapshots(snapshots: readonly Snapshot[], clusterId: string): readonly Snapshot[] {
   return snapshots.filter(({ host, tags }) => host === `${hostPrefix}${clusterId}` && tags.includes(formatTag));
+}
+
+/** Selects the snapshots of the volume, also those that no manifest names. */
+export function filterVolumeSnapshots(snapshots: readonly Snapshot[], volume: string): readonly Snapshot[] {
+  return snapshots.filter(({ tags }) => tags.includes(formatTag) && tags.includes(`volume=${volume}`));
 }
 
 /** Lists the runs that have a manifest, oldest first, with the snapshots that still exist. */

@@ -38,10 +38,16 @@ export async function check(context: BackupContext, run: Run | undefined): Promi
     openBackup(file, secret);
     return '';
   });
-  if (run.removed > 0)
-    progress.failures.push(`the repository has lost ${plural(run.removed, 'snapshot')} of this backup`);
+  const lost = run.removed - countErased(context, run);
+  if (lost > 0) progress.failures.push(`the repository has lost ${plural(lost, 'snapshot')} of this backup`);
   if (run.failed > 0) progress.failures.push(`its run ${describeFailed(run.failed)}`);
   if (progress.failures.length === 0) progress.lines.push(`backup ${run.id} is whole`);
+}
+
+/** Counts the snapshots that the run lacks because a user has erased them. */
+function countErased({ store }: BackupContext, { id, volumes }: Run): number {
+  const { runId, parts = [] } = store.view.cluster()?.backups?.erased ?? {};
+  return runId === id ? parts.filter((part) => !volumes.some((saved) => saved.part === part)).length : 0;
 }
 
 /**

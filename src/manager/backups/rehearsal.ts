@@ -34,5 +34,6 @@ export function restrictInRehearsal(view: ClusterView, repository: Repository): 
     save: refuse,
     unlock: refuse,
     forget: refuse,
+    erase: refuse,
   };
 }

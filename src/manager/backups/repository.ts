@@ -27,6 +27,11 @@ export interface Repository {
   unlock(signal: AbortSignal): Promise<void>;
   /** Removes the snapshots, and frees their space only if all of them are gone. */
   forget(ids: readonly string[], signal: AbortSignal): Promise<void>;
+  /**
+   * Removes the snapshots, and every byte that no other snapshot needs. Fails if the storage keeps
+   * any of that.
+   */
+  erase(ids: readonly string[], signal: AbortSignal): Promise<void>;
 }
 
 export interface Snapshot {

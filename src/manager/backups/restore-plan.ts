@@ -134,11 +134,19 @@ function sortNewestFirst(volumes: readonly SavedVolume[], runs: readonly Run[]):
   return volumes.toSorted((one, other) => indexOf(other) - indexOf(one));
 }
 
+/** Plans the restore of one volume in its own place. */
+export function chooseOne(view: ClusterView, runs: readonly Run[], volume: string, reference?: string): RestorePlan {
+  const saved = chooseBackup(view, runs, volume, reference);
+  if (isRemote(findDefinition(view, volume)))
+    throw new ClusterError('failed_precondition', `volume "${volume}" is not a local volume any more`);
+  return { volumes: [saved], skipped: [], failures: [] };
+}
+
 /**
  * Chooses the newest backup of one volume. If several copies have the volume's name, prefers the
  * copy for the node that `reference` names, and then the copy that is lost.
  */
-export function chooseOne(view: ClusterView, runs: readonly Run[], volume: string, reference?: string): RestorePlan {
+export function chooseBackup(view: ClusterView, runs: readonly Run[], volume: string, reference?: string): SavedVolume {
   const known = listBackupRecords(view, volume);
   // The store's record has the current slots and generation, so it overrides what the backup says.
   const all = listNewestBackups(runs)
@@ -148,8 +156,6 @@ export function chooseOne(view: ClusterView, runs: readonly Run[], volume: strin
     const where = runs.length === 1 ? `backup ${runs[0]?.id} does not have` : 'no backup of this cluster has';
     throw new ClusterError('not_found', `${where} a volume "${volume}"${suggestSavedNames(view, runs, volume)}`);
   }
-  if (isRemote(findDefinition(view, volume)))
-    throw new ClusterError('failed_precondition', `volume "${volume}" is not a local volume any more`);
   const node = reference === undefined ? undefined : lookUpNode(view, reference);
   const preferences: readonly ((saved: SavedVolume) => boolean)[] = [
     (saved) => known.some(({ lineage }) => lineage === saved.lineage),
@@ -158,7 +164,8 @@ export function chooseOne(view: ClusterView, runs: readonly Run[], volume: strin
     (saved) => node !== undefined && listRestoredOwners(view, saved).every((consumer) => mayLiveOn(consumer, node)),
   ];
   const volumes = preferences.reduce((left, prefers) => (left.some(prefers) ? left.filter(prefers) : left), all);
-  if (volumes.length === 1) return { volumes, skipped: [], failures: [] };
+  const [chosen, rival] = volumes;
+  if (chosen !== undefined && rival === undefined) return chosen;
   const owners = listed(volumes.map(({ slots, hostname }) => `${slots.join(', ')} on node ${hostname}`));
   throw new ClusterError('invalid', `volume "${volume}" has a backup each for ${owners}: choose with --node`);
 }
@@ -167,7 +174,7 @@ export function chooseOne(view: ClusterView, runs: readonly Run[], volume: strin
  * Suggests names of saved volumes. The names come from the repository, because only the repository
  * knows a volume that was removed with its stack.
  */
-function suggestSavedNames(view: ClusterView, runs: readonly Run[], volume: string): string {
+export function suggestSavedNames(view: ClusterView, runs: readonly Run[], volume: string): string {
   const names = [...new Set(listNewestBackups(runs).map((saved) => saved.volume))].sort();
   if (names.length === 0) return stackVolumeHint(view, volume);
   const close = suggestion(volume, names);

@@ -23,7 +23,6 @@
  * after a crash at its next start. A finished swap is never undone.
  */
 
-import { channels } from '../../lib/byte-stream.ts';
 import { sleep } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind, refused, toClusterError } from '../../lib/errors.ts';
@@ -39,25 +38,19 @@ import { findPresentCopy, findUsableCopy } from '../../volumes/backups/backups.t
 import { warnOfCutOffTasks } from '../../volumes/given-up.ts';
 import { warnOfUnmountedVolume } from '../../volumes/kept-changes.ts';
 import { findReported } from '../../volumes/moves.ts';
-import { listBlockingOperations, listLocks, refuseDuring } from '../../volumes/operations.ts';
+import { listBlockingOperations, refuseDuring } from '../../volumes/operations.ts';
 import type { Transaction } from '../store/port.ts';
 import { adoptRestored } from '../writes/backups.ts';
 import { restoreKeptVolume } from '../writes/kept-volumes.ts';
 import { askToLeave } from '../writes/leave.ts';
-import { abandonLocks, beginLock, endLock } from '../writes/volume-locks.ts';
+import { beginLock, endLock } from '../writes/volume-locks.ts';
 import type { SavedVolume } from './catalogue.ts';
 import { type BackupContext, waitUntil } from './context.ts';
-import { makeStreamError, withNodeStream } from './node-stream.ts';
+import { abandonLock, sendBackup, waitUntilListed } from './import.ts';
 import { collectLabels, isStartedJob, listTasksInTheWay } from './restore-plan.ts';
 import { describeWayBack } from './way-back.ts';
 
 const stopLimitMs = 15 * 60_000;
-const listedLimitMs = 30_000;
-/**
- * How long a failed restore waits for its abandoned lock to end. After this time the command
- * returns, although the lock still waits for the node.
- */
-const releaseLimitMs = 10_000;
 /**
  * How a restore retries while the node is busy. A cancelled backup keeps the volume in use while
  * the node deletes its local copy.
@@ -99,10 +92,10 @@ export class VolumeRestore {
       await this.#waitForJobs();
       await store.transact((tx) => this.#begin(tx));
       await this.#sendWhenFree();
-      await waitUntil(this.#context, listedLimitMs, () => this.#isListed(store.view));
+      await waitUntilListed(this.#context, this.#node.id, volume);
       for (const warning of await store.transact((tx) => this.#adopt(tx))) progress.warn(warning);
     } catch (cause) {
-      await this.#abandon();
+      await abandonLock(this.#context, this.#lock.id);
       const { kind, message } = toClusterError(cause);
       throw new ClusterError(kind, `${message}; ${this.#describeFiles()}`, { cause });
     }
@@ -196,31 +189,15 @@ export class VolumeRestore {
       throw refused('its tasks have not stopped');
   }
 
-  /**
-   * Streams the archive to the node. The node accepts the files only after an empty chunk, which is
-   * sent once restic has succeeded.
-   */
   async #send(): Promise<void> {
-    const { store, repository, progress } = this.#context;
-    const { volume: name, snapshot, bytes: totalBytes } = this.#saved;
-    this.#hadFiles = this.#isListed(store.view);
-    // Without force, the node refuses to replace files that have returned since its last report.
-    const replaces = this.#isForced || this.#hadFiles;
-    progress.begin(`restoring ${name}`, totalBytes);
-    await withNodeStream(this.#context, this.#node.id, async (stream) => {
-      stream.send({ kind: 'importVolume', name, labels: collectLabels(store.view, this.#saved), replaces });
-      const answer = stream.messages().next();
-      const feed = async () => {
-        for await (const bytes of progress.count(repository.read(snapshot, stream.ended)))
-          if (bytes.length > 0) await stream.write(channels.input, bytes);
-        stream.ended.throwIfAborted();
-        this.#files = 'unknown';
-        await stream.write(channels.input, new Uint8Array());
-      };
-      feed().catch((error: unknown) => stream.close(error));
-      const end = await answer;
-      if (end.done === true || end.value.kind !== 'exit') throw makeStreamError();
-      this.#oldCopy = end.value.oldCopy;
+    const { view } = this.#context.store;
+    this.#hadFiles = this.#isListed(view);
+    this.#oldCopy = await sendBackup(this.#context, this.#saved, {
+      nodeId: this.#node.id,
+      labels: collectLabels(view, this.#saved),
+      // Without force, the node refuses to replace files that have returned since its last report.
+      replaces: this.#isForced || this.#hadFiles,
+      onSent: () => (this.#files = 'unknown'),
     });
     this.#files = 'restored';
   }
@@ -248,19 +225,6 @@ export class VolumeRestore {
       ...(givenUp === undefined ? [] : warnOfCutOffTasks(tx, [givenUp])),
       ...(kept === undefined ? [] : warnOfUnmountedVolume(tx, volume, kept)),
     ];
-  }
-
-  /**
-   * Abandons the lock, and waits a little for its end. If that write fails, the `BackupLoop` of
-   * this leader or of the next abandons the lock.
-   */
-  async #abandon(): Promise<void> {
-    const { store } = this.#context;
-    const isOurs = ({ id }: VolumeLock) => id === this.#lock.id;
-    await store
-      .transact((tx) => abandonLocks(tx, isOurs))
-      .then(() => waitUntil(this.#context, releaseLimitMs, () => !listLocks(store.view).some(isOurs)))
-      .catch(() => {});
   }
 
   #describeFiles(): string {

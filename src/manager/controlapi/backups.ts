@@ -7,17 +7,21 @@ import { ClusterError, invalid } from '../../lib/errors.ts';
 import { listed } from '../../lib/listed.ts';
 import { getBackupSecretName, readResticEnv } from '../../model/backups/restic-env.ts';
 import { backupSettings } from '../../model/backups/settings.ts';
+import type { BackupJob, BackupWork } from '../../model/messages/backups.ts';
 import type { Cluster } from '../../model/objects.ts';
 import type { Labels, ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { changeBackupStatus } from '../writes/backups.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 
-export const beginBackupWork: Handler<'backups.begin'> = async (options, { work, by }) => {
+export async function beginBackupWork(
+  options: ControlApiOptions,
+  { work, by }: { readonly work: BackupWork; readonly by?: string | undefined },
+): Promise<BackupJob> {
   options.log.info('a user asks for work on the backups', { by, ...work });
-  if (work.kind === 'run') refuseRehearsal(options.store.view);
+  if (work.kind === 'run' || work.kind === 'erase') refuseRehearsal(options.store.view);
   return requireLoop(options).begin(work);
-};
+}
 
 export const showBackupJob: Handler<'backups.job'> = async (options, { id, from }) =>
   requireLoop(options).job(id, from);

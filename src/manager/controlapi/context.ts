@@ -4,7 +4,7 @@ import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import type { Receiver } from '../../model/cluster/notify.ts';
 import type { ManagerMessage } from '../../model/messages/assignment.ts';
-import type { BackupJob, BackupRequest } from '../../model/messages/backups.ts';
+import type { BackupJob, BackupWork } from '../../model/messages/backups.ts';
 import type {
   ControlMethod,
   ControlRequest,
@@ -42,7 +42,7 @@ export interface ControlApiOptions {
   /** Absent: this manager reaches nothing outside the cluster. */
   readonly notifier?: { test(): Promise<readonly Receiver[]> } | undefined;
   /** Absent: this manager runs no restic. */
-  readonly backups?: { begin(work: BackupRequest): BackupJob; job(id: string, from: number): BackupJob } | undefined;
+  readonly backups?: { begin(work: BackupWork): BackupJob; job(id: string, from: number): BackupJob } | undefined;
   /**
    * Sends a message to the node's agent. Returns false when the node has no session. Absent in
    * tests without agents.

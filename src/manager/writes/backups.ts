@@ -3,8 +3,8 @@
  * transaction.
  */
 
-import { defined } from '../../lib/defined.ts';
-import type { BackupRecord, BackupStatus, RunMark, SavedClaim } from '../../model/backups/backup.ts';
+import { defined, nonEmpty } from '../../lib/defined.ts';
+import type { BackupRecord, BackupStatus, ErasedParts, RunMark, SavedClaim } from '../../model/backups/backup.ts';
 import { getBackupSecretName } from '../../model/backups/restic-env.ts';
 import { sameSpec } from '../../model/equal.ts';
 import type { Node } from '../../model/objects.ts';
@@ -14,6 +14,9 @@ import { getCopy } from '../../volumes/claims.ts';
 import type { Transaction } from '../store/port.ts';
 import { drawStamp, forgetLostClaims, putClaim, transferClaim } from './claims.ts';
 import { forgetStartsOnVolume } from './interrupted-starts.ts';
+
+/** How many unfinished erasures the store remembers. */
+const erasingMax = 100;
 
 export function changeBackupStatus(tx: Transaction, change: (status: BackupStatus) => BackupStatus): void {
   const cluster = tx.cluster();
@@ -29,6 +32,22 @@ export function changeBackupStatus(tx: Transaction, change: (status: BackupStatu
 export function suspendBackups(tx: Transaction): void {
   if (getBackupSecretName(tx) === '') return;
   changeBackupStatus(tx, ({ stoppedServices }) => ({ since: tx.now, isHeld: true, ...defined({ stoppedServices }) }));
+}
+
+/** Records an erasure before its first step, so that a later command can finish it. */
+export function beginErasure(tx: Transaction, volume: string, { runId, parts }: ErasedParts): void {
+  changeBackupStatus(tx, (status) => {
+    const erasing = [...new Set([...(status.erasing ?? []), volume])].slice(-erasingMax);
+    const earlier = status.erased?.runId === runId ? status.erased.parts : [];
+    return { ...status, erasing, erased: { runId, parts: [...new Set([...earlier, ...parts])] } };
+  });
+}
+
+export function endErasure(tx: Transaction, volume: string): void {
+  changeBackupStatus(tx, ({ erasing = [], ...status }) => ({
+    ...status,
+    ...nonEmpty({ erasing: erasing.filter((name) => name !== volume) }),
+  }));
 }
 
 function putRecords(tx: Transaction, id: string, records: readonly BackupRecord[]): void {

@@ -12,8 +12,18 @@ export interface BackupStatus {
   readonly isHeld?: true;
   readonly running?: RunMark;
   readonly last?: EndedRun;
+  /** The volumes whose erasure has begun and not ended. Their data may outlast their snapshots. */
+  readonly erasing?: readonly string[];
+  /** What users have erased from the run that was the newest at the last erasure. */
+  readonly erased?: ErasedParts;
   /** Ids of the services that a restore of 0.2.0 has stopped. `manager/legacy` starts them. */
   readonly stoppedServices?: readonly string[];
+}
+
+export interface ErasedParts {
+  readonly runId: string;
+  /** The numbers by which the run's manifest names the snapshots. */
+  readonly parts: readonly number[];
 }
 
 /** Identifies a run of the backups. */

@@ -3,6 +3,30 @@
 import type { Way } from '../problem.ts';
 
 /** Work of the leader on the repository. */
+export type BackupWork = BackupRequest | RestoreAsRequest | EraseRequest;
+
+/** Restores a backup of `volume` into the new volume `name`. */
+export interface RestoreAsRequest {
+  readonly kind: 'restore';
+  readonly volume: string;
+  readonly name: string;
+  /** The id of a run. Absent: the newest that has the volume. */
+  readonly at?: string;
+  readonly node?: string;
+}
+
+/** Erases a deleted volume from the backups. */
+export interface EraseRequest {
+  readonly kind: 'erase';
+  readonly volume: string;
+  /** Without it, the job ends with a `Refusal` that says what would be erased. */
+  readonly force: boolean;
+}
+
+/**
+ * The work that `backups.begin` takes. A leader of 0.9.0 would take another kind for a check, and
+ * ignore another field, so other work has methods of its own.
+ */
 export type BackupRequest =
   | { readonly kind: 'run' | 'check' }
   | {
@@ -18,7 +42,7 @@ export type BackupRequest =
       readonly partial?: boolean;
     };
 
-/** The progress of a `BackupRequest`. The leader keeps it in memory only. */
+/** The progress of a `BackupWork`. The leader keeps it in memory only. */
 export interface BackupJob {
   readonly ID: string;
   readonly IsOver: boolean;
@@ -31,7 +55,7 @@ export interface BackupJob {
   readonly Failures: readonly string[];
   /** What ends the failures that another try would repeat. Absent: there are none. */
   readonly Ways?: readonly Way[];
-  /** Why a restore needs `force`. The restore has then changed nothing. */
+  /** Why a restore or an erasure needs `force`. The job has then changed nothing. */
   readonly Refusal?: string;
   /** The names of the services that a restore has given all their volumes. */
   readonly Services: readonly string[];

@@ -114,17 +114,44 @@ export class Restic implements Repository {
   }
 
   async forget(ids: readonly string[], signal: AbortSignal): Promise<void> {
+    await this.#removeAll(ids, signal);
+    // The size limit bounds the prune's time, and the room that it needs in a repository that may
+    // be full. The prune gets no cache, because it would fill the cache with the trees of other
+    // programs' snapshots.
+    const args = ['prune', '--quiet', '--max-repack-size=2g'];
+    await textOf(this.#run({ args, isNice: true, quietMaxMs: pruneLimitMs, signal }));
+  }
+
+  async erase(ids: readonly string[], given: AbortSignal): Promise<void> {
+    await this.#removeAll(ids, given);
+    const ended = new AbortController();
+    const signal = AbortSignal.any([given, ended.signal]);
+    this.#watchRoom(signal).catch((error: unknown) => ended.abort(error));
+    await this.#pruneAll(signal).finally(() => ended.abort());
+  }
+
+  /**
+   * Deletes all unused data, and checks that it is gone: a prune succeeds even if the storage has
+   * kept a pack. By default, it would also leave unused data in packs that are partly in use.
+   */
+  async #pruneAll(signal: AbortSignal): Promise<void> {
+    let why = 'the storage has kept it';
+    const args = ['prune', '--max-unused=0'];
+    const call = { isNice: true, quietMaxMs: pruneLimitMs, signal } as const;
+    await textOf(this.#run({ ...call, args: [...args, '--quiet'], onComplaint: (text) => (why = text) }));
+    const plan = await textOf(this.#run({ ...call, args: [...args, '--dry-run'] }));
+    const [, left] = /^total prune: +\d+ blobs \/ (.+)$/m.exec(plan) ?? [];
+    if (left === undefined) throw new ClusterError('failed_precondition', 'restic does not say what data is left');
+    if (left !== '0 B') throw new ClusterError('failed_precondition', `restic has not deleted ${left} of data: ${why}`);
+  }
+
+  async #removeAll(ids: readonly string[], signal: AbortSignal): Promise<void> {
     // The check takes a shared lock. Storage that deletes nothing keeps that lock, which then
     // prevents the exclusive lock of `forget`. An exclusive lock would stay too, and block every
     // backup.
     await this.checkWritable(signal);
     for (let at = 0; at < ids.length; at += forgetIdsMax)
       await this.#removeSnapshots(ids.slice(at, at + forgetIdsMax), signal);
-    // The size limit bounds the prune's time, and the room that it needs in a repository that may
-    // be full. The prune gets no cache, because it would fill the cache with the trees of other
-    // programs' snapshots.
-    const args = ['prune', '--quiet', '--max-repack-size=2g'];
-    await textOf(this.#run({ args, isNice: true, quietMaxMs: pruneLimitMs, signal }));
   }
 
   /**
