@@ -1,7 +1,18 @@
 /** `backups rm` and `volume restore --as`, from the command line to the disks and the repository. */
 
-import { describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import * as holders from '../../src/manager/backups/holders.ts';
 import { Scene } from './scene.ts';
+
+// A real manager has an agent that answers. The simulated ones have none.
+beforeAll(() => {
+  const { askForHolders } = holders;
+  vi.spyOn(holders, 'askForHolders').mockImplementation(async (context, name) => {
+    const { holding, silent } = await askForHolders(context, name);
+    return { holding, silent: silent.filter(({ role }) => role !== 'manager') };
+  });
+});
+afterAll(() => vi.restoreAllMocks());
 
 /** `db` runs on a1 with `data`, and `shop` on a2 with `files`. Both have two backups. */
 async function withBackups(): Promise<Scene> {
@@ -90,7 +101,7 @@ describe('backups rm', () => {
     const scene = await withBackups();
     await scene.powerOff('a2');
     await deleteShop(scene, '--force');
-    await expectRefusal(scene, 'backups rm -f files', 'node a2 does not answer, and may have it');
+    await expectRefusal(scene, 'backups rm -f files', 'node a2 may have it, but no answer');
     await scene.remove('a2');
     await scene.sh('backups rm -f files');
     expect(listSaved(scene)).toEqual([]);

@@ -79,7 +79,7 @@ async function refuseHeldByNodes(context: BackupContext, volume: string): Promis
     throw makeRefusal(volume, `it is on node ${listed(holding.map(hostnameOf))}: ${offerRemoval(volume)}`);
   if (silent.length === 0) return;
   const advice = 'try again when the node is back, or after "tscluster node rm" if it is gone for good';
-  throw makeRefusal(volume, `node ${listed(silent.map(hostnameOf))} does not answer, and may have it: ${advice}`);
+  throw makeRefusal(volume, `node ${listed(silent.map(hostnameOf))} may have it, but no answer has come: ${advice}`);
 }
 
 function makeRefusal(volume: string, why: string): ClusterError {
