@@ -5,7 +5,7 @@ const instead: Readonly<Record<string, string>> = {
   containers: 'containers are those of services; create, change and remove these',
   exec: 'commands in running tasks cannot be run from here',
   images:
-    'nodes pull the images of their tasks by themselves; `tscluster image load` adds one, `image ls` lists them, `image prune` removes them',
+    'nodes pull the images of their tasks by themselves; `tscluster image load` adds one, `image save` writes one, `image ls` lists them, `image prune` removes them',
   volumes: 'a volume does not change; create another one and copy the files',
   networks: 'containers join the networks of their service; change them with `tscluster service update --network-add`',
   build: building,

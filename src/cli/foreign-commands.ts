@@ -12,6 +12,7 @@ const substitutes: Readonly<Record<string, string>> = {
   rm: 'service rm',
   rmi: 'image rm',
   run: 'service create',
+  save: 'image save',
   start: 'service start',
   stop: 'service stop',
   up: 'stack deploy',

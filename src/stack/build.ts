@@ -80,12 +80,15 @@ interface BuildEntry {
  */
 export function imageOf(stack: string, key: string, { image = '', build }: ServiceEntry): string {
   if (image !== '' || build === undefined) return image;
-  const words = (text: string) =>
-    text
-      .toLowerCase()
-      .match(/[a-z0-9]+(_[a-z0-9]+)*/g)
-      ?.join('-');
-  return `${words(stack)}/${words(key)}`;
+  return `${spellForImage(stack)}/${spellForImage(key)}`;
+}
+
+/** Spells a name as a part of an image's name. Returns undefined if no letter or digit is left. */
+export function spellForImage(name: string): string | undefined {
+  return name
+    .toLowerCase()
+    .match(/[a-z0-9]+(_[a-z0-9]+)*/g)
+    ?.join('-');
 }
 
 /** Lists one build for each image, in the order of `depends_on`. Errors: PathError. */

@@ -176,7 +176,30 @@ describe('an image runs that came by', () => {
   }
 });
 
-test('read-only access is told that it may not push', async () => {
+test.skipIf(lacks('docker'))('docker load reads a saved image, which then leaves with its stack', async () => {
+  const limited = 'tscluster --context ~/client.tar';
+  laptop.write({
+    'client/Dockerfile': 'FROM docker.io/library/busybox\nCOPY word /',
+    'client/word': 'handed over',
+    'client/compose.yaml': `services:
+      web: { build: ., command: sleep 1000, stop_signal: SIGKILL, deploy: { update_config: { monitor: 100ms } } }`,
+  });
+  await laptop.ok('tscluster access create client --stack client');
+  await laptop.ok(`cd client && ${limited} stack deploy --build --builder buildah client`);
+  const refused = await laptop.run(`${limited} image save client/web`);
+  expect(refused).toMatchObject({ code: 1, stdout: '', stderr: expect.stringContaining('Only full access') });
+  for (const name of ['client/web', 'two/both'])
+    expect(await laptop.ok(`${remote} image save ${name} | docker load`)).toContain(`Loaded image: ${name}:latest`);
+  const copy = 'docker cp $(docker create --network none client/web true):/word - | tar -xO';
+  expect(await laptop.ok(copy)).toBe('handed over');
+
+  expect(await laptop.ok(`${limited} stack rm --volumes client`)).not.toContain('WARNING');
+  expect(await manager.ok(['image', 'ls'])).not.toContain('client/');
+});
+
+test('read-only access is told that it may neither push nor save', async () => {
   const line = 'tscluster access create --read-only screen && tscluster --context ./screen.tar image load';
   expect(await laptop.run(line)).toMatchObject({ code: 1, stderr: expect.stringContaining('is read-only') });
+  const saving = await laptop.run('tscluster --context ./screen.tar image save two/both');
+  expect(saving).toMatchObject({ code: 1, stdout: '', stderr: expect.stringContaining('is read-only') });
 });

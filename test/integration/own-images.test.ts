@@ -1,7 +1,7 @@
 /** Own images on `tscluster dev`. A script stands in for the builder. */
 
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -54,6 +54,8 @@ async function ok(line: string, world = {}): Promise<string> {
 const failure = (pattern: RegExp) => ({ code: 1, stderr: expect.stringMatching(pattern) });
 const imageOf = (service: string) => ok(`service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} ${service}`);
 const state = async () => [await ok('image ls -q'), await ok('service ls -q'), await ok('network ls -q')];
+
+const readSaved = (name: string) => execFileSync('tar', ['-xOf', join(dir, 'saved.tar'), name], { encoding: 'utf8' });
 
 function git(line: string): string {
   const options = { cwd: dir, env: { PATH: process.env['PATH'], HOME: dir }, encoding: 'utf8' };
@@ -731,6 +733,56 @@ describe('image', () => {
     await expect.poll(row).toBe('1,pushed,3/3');
     expect(await ok('image rm tool:1 registry.example:5000/tool:2')).toMatch(/^Untagged: tool:1\n.*\nDeleted: sha256:/);
     expect(await ok('image ls')).not.toContain('tool');
+  });
+
+  test('save writes the tags that it is asked for, and load reads them back', async () => {
+    for (const tag of ['1', '2']) {
+      prepare([dir, dir, tag]);
+      await ok(`image load -i ${own}.tar --name saved/web:${tag}`);
+    }
+    const list = () => ok('image ls -f reference=saved/web --format {{.Tag}}@{{.Digest}}');
+    const before = await list();
+    const [first, second] = before.split('\n').map((line) => line.split('@')[1]);
+    const readTags = async (names: string) => {
+      await ok(`image save -o saved.tar ${names}`);
+      return JSON.parse(readSaved('manifest.json')).map(({ RepoTags }) => RepoTags);
+    };
+    expect(await readTags('docker.io/saved/web:1 saved/web:1')).toEqual([['saved/web:1']]);
+    expect(await readTags(`${first.slice(7, 19)} saved/web:old@${second}`)).toEqual([null, ['saved/web:old']]);
+    expect((await readTags('saved/web')).flat().sort()).toEqual(['saved/web:1', 'saved/web:2']);
+    expect(await cli('image save -o no.tar saved/web:1 saved/web:3')).toMatchObject(failure(/No such image: .*:3/));
+    expect(await cli(`image save -o no.tar saved/web saved/web:1@${second}`)).toMatchObject(failure(/two of these/));
+    expect(existsSync(join(dir, 'no.tar'))).toBe(false);
+    await ok('image rm saved/web:1 saved/web:2');
+    await ok('image load -i saved.tar');
+    expect(await list()).toBe(before);
+  });
+
+  test("save keeps all platforms, and lists this machine's for an older Docker", async () => {
+    prepare([dir, 'foreign'], foreign);
+    compose({ web: { ...web, build: { context: '.', platforms: [`linux/${foreign}`, `linux/${own}`] } } });
+    await ok('stack deploy -d --build both');
+    const image = await imageOf('both_web');
+    await ok(`image save -o saved.tar ${image}`);
+    expect(JSON.parse(readSaved(JSON.parse(readSaved('manifest.json'))[0].Config)).architecture).toBe(own);
+    await ok('stack rm --volumes both');
+    expect(await ok('image ls')).not.toContain('both/');
+    await ok('image load -i saved.tar');
+    expect(await ok('image ls -f reference=both/web --format {{.Digest}}')).toBe(image.split('@')[1]);
+  });
+
+  test('stack rm --volumes removes all builds of the stack, and stack rm none', async () => {
+    const list = async () => (await ok('image ls --format {{.Repository}}')).match(/^gone.*/gm)?.sort();
+    for (const layer of ['first', 'second']) await build('Gone-Site', layer);
+    await build('gone', 'third');
+    await ok('stack rm --detach=false gone');
+    expect(await cli('stack rm --volumes Gone')).toMatchObject(failure(/Nothing found/));
+    expect(await list()).toEqual(['gone-site/web', 'gone-site/web', 'gone/web']);
+    await ok('stack rm --volumes gone');
+    expect(await list()).toEqual(['gone-site/web', 'gone-site/web']);
+    await ok('stack rm --volumes Gone-Site');
+    expect(await list()).toBeUndefined();
+    expect(await cli('stack rm --volumes gone')).toMatchObject(failure(/Nothing found/));
   });
 
   test('prune removes a build that has lost its name', async () => {

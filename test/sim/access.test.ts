@@ -179,11 +179,13 @@ test('a template beyond the bound is refused, and a stored one holds up no other
   await ci.ok('service rm shop_old');
 });
 
-test('it removes the image of a stack right after that stack', async () => {
+test("it removes a stack's image with the stack, and a script's own image rm still passes", async () => {
   const { run, ci } = await setUp();
   const image = { id: `sha256:${'a'.repeat(64)}`, platforms: [], totalBytes: 1 };
   await run.call('image.record', { image, repository: 'shop/web', names: ['shop/web:latest'], nodeId: 'm1' });
   expect(await deploy(ci, { image: 'shop/web' })).toMatchObject({ code: 0 });
-  await ci.ok('stack rm --volumes shop');
-  expect(await ci.ok('image rm shop/web')).toContain(`Deleted: ${image.id}`);
+  expect(await ci.ok('stack rm --volumes shop')).toContain('Removing image shop/web:latest');
+  expect(run.view.count('image')).toBe(0);
+  await ci.ok('image rm shop/web');
+  expect(await ci.run('image rm shop/wbe')).toMatchObject({ code: 1 });
 });

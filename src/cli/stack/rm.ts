@@ -5,6 +5,7 @@ import { listed } from '../../lib/listed.ts';
 import { stopGraceMs } from '../../model/defaults.ts';
 import { stackLabel } from '../../model/services/labels.ts';
 import { isTerminal } from '../../model/task-state.ts';
+import { spellForImage } from '../../stack/build.ts';
 import { isLost } from '../../tasks/task.ts';
 import type { Context } from '../context.ts';
 import { describeError, describeNotFound } from '../describe-error.ts';
@@ -14,6 +15,7 @@ import { listNodesOf } from '../service/wait/read-services.ts';
 import { SlowStops } from '../service/wait/slow-stops.ts';
 import { declaresVolume, keepMountingSlots, mountsVolume } from '../volume/mounting-slots.ts';
 import { retryWhile, timeLimit, timeoutOption, WaitEnded, waitUntil } from '../waiting.ts';
+import { removeImages } from './remove-images.ts';
 import { listVolumesOf } from './volumes.ts';
 
 export function define(command: Command, ctx: Context): void {
@@ -22,7 +24,7 @@ export function define(command: Command, ctx: Context): void {
     .argument('<stacks...>')
     .option('-d, --detach', 'Do not wait for stack removal (default true)')
     .addOption(timeoutOption('10m, plus the stop grace period'))
-    .option('--volumes', 'Remove the volumes of the stack, too, with their files on all nodes')
+    .option('--volumes', 'Also remove its volumes with their files, and its unused images STACK/…, on all nodes')
     .action(async (stacks: string[], options: Options) => {
       for (const stack of stacks) await removeStack(ctx, stack, options);
     });
@@ -52,15 +54,18 @@ async function removeStack(ctx: Context, stack: string, { detach, timeout, volum
   const services = await client.services.list({ label: [`${stackLabel}=${stack}`] });
   const { own, kept } = volumes ? await findVolumes(client, stack, services) : { own: [], kept: [] };
   const removals = [...(await find(client, stack, services)), ...own];
-  if (removals.length === 0) {
-    ctx.stderr.write(`${describeNotFound(stack, `Nothing found in stack: ${stack}`)}\n`);
-    ctx.fail(1);
-    return;
-  }
   const waits = volumes || detach === false;
   const graceMs = waits ? Math.max(0, ...services.map(({ Spec }) => stopGraceMs(Spec.TaskTemplate))) : 0;
   const reportStops = createStopReporter(ctx, client, services);
   const wait = { see: `tscluster stack ps ${stack}`, limit: timeLimit(ctx, timeout ?? 600e9 + graceMs * 1e6) };
+  const namespace = volumes ? spellForImage(stack) : undefined;
+  if (removals.length === 0) {
+    // A plain `stack rm` may have left only images. A mistyped `Shop` must not find those of `shop`.
+    if (namespace === stack && (await removeImages(ctx, stack, { ...wait, pollMs }))) return;
+    ctx.stderr.write(`${describeNotFound(stack, `Nothing found in stack: ${stack}`)}\n`);
+    ctx.fail(1);
+    return;
+  }
   const carryOut = async ({ kind, name, remove }: Removal): Promise<void> => {
     ctx.stdout.write(`Removing ${kind} ${name}\n`);
     try {
@@ -84,6 +89,7 @@ async function removeStack(ctx: Context, stack: string, { detach, timeout, volum
   // A task that first writes to an anonymous volume as it stops gives the stack one more.
   for (const late of volumes ? (await findVolumes(client, stack, [])).own : [])
     if (!own.some(({ name }) => name === late.name)) await carryOut(late);
+  if (namespace !== undefined) await removeImages(ctx, namespace, { ...wait, pollMs });
 }
 
 /** Makes a function that names the tasks of these removed services which are slow to stop. */

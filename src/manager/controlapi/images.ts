@@ -2,13 +2,13 @@
  * Lists and prunes the images of all nodes. The store does not record those images, so each call
  * asks the nodes.
  */
-import { detailsToSend, type ImageList } from '../../model/messages/image.ts';
+import { detailsToSend, type ImageList, type ImageOnNode } from '../../model/messages/image.ts';
 import type { NodeReply } from '../../model/messages/node-request.ts';
 import type { Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { imageNameOf, neededImages } from '../../tasks/images/needed.ts';
 import { hostnameOf } from '../../tasks/name.ts';
-import type { Handler } from './context.ts';
+import type { ControlApiOptions, Handler } from './context.ts';
 
 export const listImages: Handler<'image.list'> = ({ store, ask }) =>
   fromAllNodes(store.view, async ({ id }) => ask?.(id, { kind: 'listImages' }));
@@ -23,12 +23,17 @@ export const pruneImages: Handler<'image.prune'> = async (options, request) => {
       (all || usedAt !== undefined) &&
       (usedAt ?? storedAt) <= until,
   );
-  const removed = await fromAllNodes(options.store.view, async ({ id }) => {
-    const names = unneeded.filter(({ nodeId }) => nodeId === id).map(({ name }) => name);
-    return names.length === 0 ? {} : options.ask?.(id, { kind: 'removeImages', names });
-  });
+  const removed = await removeFromNodes(options, unneeded);
   return { ...removed, warnings: [...warnings, ...removed.warnings] };
 };
+
+/** Removes these copies, and returns those that are gone. A node keeps the images of its tasks. */
+export function removeFromNodes({ store, ask }: ControlApiOptions, copies: readonly ImageOnNode[]): Promise<ImageList> {
+  return fromAllNodes(store.view, async ({ id }) => {
+    const names = copies.filter(({ nodeId }) => nodeId === id).map(({ name }) => name);
+    return names.length === 0 ? {} : ask?.(id, { kind: 'removeImages', names });
+  });
+}
 
 async function fromAllNodes(
   view: ClusterView,

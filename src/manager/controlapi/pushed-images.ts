@@ -13,6 +13,7 @@ import { ownsImage } from '../../tasks/access/images.ts';
 import { readLimit } from '../../tasks/access/view.ts';
 import { pushedImage, shortName, usersByDigest, usersByReference } from '../../tasks/images/cluster-images.ts';
 import type { Handler } from './context.ts';
+import { wasJustRemoved } from './removed-names.ts';
 
 const namesMax = 100;
 
@@ -74,10 +75,12 @@ export const reportCopies: Handler<'image.report'> = async ({ store }, { nodeId,
  */
 export const removeImage: Handler<'image.remove'> = ({ store }, { name, pushedAt, limitedTo }) =>
   store.transact((tx) => {
-    const image = pushedImage(tx, name) ?? byDigest(tx, name);
+    const tag = name.includes('@') ? '' : shortName(name);
+    const named = pushedImage(tx, name);
+    if (named === undefined && wasJustRemoved(store.view, tag, tx.now)) return { removed: [{ Untagged: tag }] };
+    const image = named ?? byDigest(tx, name);
     if (pushedAt !== undefined && pushedAt !== image.pushedAt)
       throw new ClusterError('conflict', `image ${name} was pushed again`);
-    const tag = name.includes('@') ? '' : shortName(name);
     const limit = limitedTo === undefined ? undefined : readLimit(tx, limitedTo);
     const mayDelete = (one: Image) => limit === undefined || ownsImage(tx, limit, one);
     const show = (service: string) => (limit === undefined || ownsName(limit, service) ? service : 'of another stack');

@@ -128,6 +128,20 @@ export interface ClusterImageRow {
 /** The answer to `DELETE /images/NAME`, as in Docker. */
 export type RemovedImage = readonly ({ readonly Untagged: string } | { readonly Deleted: string })[];
 
+/** The answer to `DELETE /tscluster/stacks/NAME/images`. */
+export interface RemovedStackImages {
+  /** The names that the managers no longer have, or `REPOSITORY@DIGEST` for an image without one. */
+  readonly Removed: readonly string[];
+  /** One warning for each pushed image that stays. */
+  readonly Warnings: readonly string[];
+  /** How many copies the nodes have removed. */
+  readonly RemovedCopies: number;
+  /** Hostnames of the nodes that still have a copy, as for a container that has just ended. */
+  readonly BusyNodes: readonly string[];
+  /** One warning for each node that failed or did not answer. */
+  readonly NodeWarnings: readonly string[];
+}
+
 export interface PruneFilter {
   /** Prunes only the images that were pushed by this time. */
   readonly until?: number;
