@@ -227,6 +227,46 @@ describe('isolation', () => {
   });
 });
 
+test('on a shared network, each stack reaches its own service, and a proxy all by their full names', async () => {
+  // Only the first one's own network comes before `shared` in the alphabet.
+  const stacks = ['acme', 'shop', 'staging'];
+  const networks = { shared: { external: true } };
+  const common = { image: 'whoami', dns: [hosts.outside], networks: ['default', 'shared'] };
+  const deploy = (stack: string, services: object) => {
+    for (const key of Object.keys(services)) bed.wanted.set(`${stack}_${key}`, 1);
+    return first.ok(['stack', 'deploy', '-d', '-c', '-', stack], JSON.stringify({ services, networks }));
+  };
+  /** Counts the containers that answer 100 requests, each with its own lookup. */
+  const countAnswers = async (service: string, name: string) => {
+    const { id } = await bed.inside(service);
+    const script = `for i in $(seq 100); do wget -qO- http://${name}/ || echo failed; done`;
+    const lines = (await first.ok(['exec', id, 'sh', '-c', script])).trim().split('\n');
+    return [...Map.groupBy(lines, (line) => line.split(' ')[0])].map(([who, all]) => `${all.length} ${who}`);
+  };
+  await first.ok(['network', 'create', '-d', 'overlay', 'shared']);
+  try {
+    for (const stack of stacks) await deploy(stack, { api: { ...common, hostname: `${stack}-api` }, web: common });
+    await deploy('edge', { proxy: { ...common, networks: ['shared'] } });
+    await bed.settled();
+    for (const stack of stacks) {
+      for (const [service, name] of [
+        [`${stack}_web`, 'api'],
+        ['edge_proxy', `${stack}_api`],
+      ]) {
+        const { id } = await bed.inside(service);
+        const request = ['exec', id, 'wget', '-qO-', `http://${stack}_api/`];
+        // A node learns of a running task a moment after the store.
+        await until(`${stack}_api serves`, async () => ((await first.cli(request)).code === 0 ? true : undefined));
+        expect([service, await countAnswers(service, name)]).toEqual([service, [`100 ${stack}-api`]]);
+      }
+    }
+  } finally {
+    for (const name of bed.wanted.keys()) if (name.includes('_')) bed.wanted.delete(name);
+    await first.ok(['stack', 'rm', ...stacks, 'edge']);
+    await removed('shared');
+  }
+});
+
 /**
  * Requests to `web`: through the published port of two hosts, and from a container, through its
  * name and virtual address.
