@@ -79,6 +79,8 @@ export function listFiles({ times }: Size): Files {
     settings: 'name = value\n'.repeat(400),
     'app.yaml': toYaml(describeApp()),
     'shop.yaml': toYaml(describeShop(10 * times, '10.200.0.0/20')),
+    // An empty variable lets a plain deploy follow one that has set it.
+    '.env': 'RELEASE=\n',
     'new.yaml': toYaml(describeShop(10 * times, '10.201.0.0/20')),
     'new.tar': archive('new'),
     ...Object.fromEntries(count(2 * times, (at) => [`image${at}.tar`, archive(`image${at}`)])),

@@ -6,7 +6,6 @@ import { fitVariables } from '../../model/services/variable-record.ts';
 import type { ServicePlan } from '../convert.ts';
 import type { LoadedStack } from '../file/read.ts';
 import { refusals } from '../refusals.ts';
-import type { Notice } from './notices.ts';
 
 /**
  * Returns the names in the newest record of the planned services. The stack's other services may
@@ -38,21 +37,19 @@ export function planVariables({ uses }: LoadedStack, recorded: readonly string[]
 }
 
 /**
- * Refuses each variable that was set at the last deploy, and would now be replaced by nothing.
- * Warns of one that falls back to its default. A variable without an effect on this deploy passes.
+ * Refuses each variable that was set at the last deploy, and is not set now. A default is no
+ * excuse, since it is often meant for development. A variable without an effect on this deploy
+ * passes.
  */
 export async function judgeLostVariables(
   loaded: LoadedStack,
   recorded: readonly string[],
   builds: boolean,
-): Promise<readonly (Error | Notice)[]> {
-  const found: (Error | Notice)[] = [];
-  for (const { name, place, isOptional } of loaded.uses.listUnset()) {
+): Promise<readonly Error[]> {
+  const found: Error[] = [];
+  for (const { name, place } of loaded.uses.listUnset()) {
     if (!recorded.includes(name) || !(await loaded.dependsOn(name, builds))) continue;
-    const start = place === undefined ? '' : `${place}: `;
-    const result = place === undefined ? 'the services that take it lose its value' : 'its default counts';
-    const text = `${start}the variable ${name} was set at the last deploy, and is not set now, so ${result}`;
-    found.push(isOptional ? { kind: 'lost-variable', text } : invalid(start + refusals.lostVariable(name)));
+    found.push(invalid((place === undefined ? '' : `${place}: `) + refusals.lostVariable(name)));
   }
   return found;
 }

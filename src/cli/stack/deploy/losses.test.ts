@@ -1,3 +1,4 @@
+import { rmSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { type Files, file, project, says } from '../../testing/project.ts';
 
@@ -91,19 +92,38 @@ describe('a variable that was set at the last deploy', () => {
     );
   });
 
-  test.each<[string, Files, string]>([
-    ['${KEY:-}', one({ environment: { K: '${KEY:-}' } }), 'its default counts'],
-    ['${KEY:-dev}', one({ environment: { K: '${KEY:-dev}' } }), 'its default counts'],
-    ['environment: [KEY]', one({ environment: ['KEY'] }), 'lose its value'],
-    ['KEY in an env_file', { ...one({ env_file: 'e' }), e: 'KEY' }, 'lose its value'],
-  ])('warns once of %s', async (_, files, text) => {
-    const app = await deployed(files, { KEY: 'plum' });
-    expect(await app.next({}, '-q')).toMatchObject(says(0, new RegExp(`^WARNING: .*KEY was set at the last.*${text}`)));
-    expect(await app.next()).toMatchObject(quiet);
+  test.each<[string, Files, string[], string[] | undefined]>([
+    ['${KEY:-}', one({ environment: { K: '${KEY:-}' } }), ['K='], ['K=']],
+    ['${KEY:-dev}', one({ environment: { K: '${KEY:-dev}' } }), ['K=dev'], ['K=dev']],
+    ['${KEY:-1}', one({ environment: { K: '${KEY:-1}' } }), ['K=1'], ['K=1']],
+    ['${KEY:-2}', one({ environment: { K: '${KEY:-2}' } }), ['K=2'], ['K=2']],
+    ['${KEY-dev}', one({ environment: { K: '${KEY-dev}' } }), ['K='], ['K=dev']],
+    ['environment: [KEY]', one({ environment: ['KEY'] }), ['KEY='], ['KEY']],
+    ['KEY in an env_file', { ...one({ env_file: 'e' }), e: 'KEY' }, ['KEY='], undefined],
+  ])('stops a checkout without .env for %s, until it is set to nothing once', async (_, files, emptied, unset) => {
+    const app = await deployed({ ...files, '.env': 'KEY=plum' });
+    const before = app.service();
+    rmSync(app.path('.env'));
+    expect(await app.next()).toMatchObject(says(1, /^Error: .*KEY was set at the last deploy.* with KEY= there$/m));
+    expect(app.service()).toBe(before);
+    expect([await app.next({ KEY: '' }), app.task().ContainerSpec.Env]).toMatchObject([quiet, emptied]);
+    expect([await app.next(), app.task().ContainerSpec.Env]).toMatchObject([quiet, unset]);
+  });
+
+  test('is needed for a refusal: a default that has always counted passes', async () => {
+    const app = await deployed(one({ environment: { K: '${KEY:-dev}', PASSED: null } }));
+    app.write(one({ environment: { K: '${KEY:-test}', PASSED: null } }));
+    expect([await app.next(), app.task().ContainerSpec.Env]).toMatchObject([quiet, ['K=test', 'PASSED']]);
   });
 
   test.each<[string, Files, Files]>([
     ['its use is removed', key, one({})],
+    ['its use with a default is removed', one({ user: '${KEY:-dev}' }), one({})],
+    [
+      'a later file replaces its use with a default',
+      one({ user: '${KEY:-dev}' }),
+      { 'p.yaml': one({ user: 'x' })['compose.yaml'], '.env': 'COMPOSE_FILE=compose.yaml:p.yaml' },
+    ],
     [
       'a later file replaces its use',
       key,
