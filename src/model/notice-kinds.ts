@@ -34,7 +34,6 @@ const rules = {
   dotenv: { ...note, due: 'takeover' },
   'env-syntax': { ...note, due: 'takeover' },
   'expanded-default': { ...note, due: 'takeover' },
-  'lost-variable': warning,
   'would-stop': warning,
 
   // Keys of a service.
@@ -88,11 +87,9 @@ const rules = {
   'kept-database': { ...note, due: 'always' },
   'replaced-build': note,
   'rolled-back-build': warning,
-  'foreign-build': warning,
   'registry-build': warning,
   ancestor: warning,
   'secret-in-build': warning,
-  'moved-tag': warning,
 
   // Networks, ports and routes.
   bridge: note,

@@ -18,7 +18,7 @@ const ownKeys: Readonly<Record<string, string>> = {
 };
 
 /** The ignored keys without which an application runs the same. */
-const harmless = ['annotations', 'attach', 'develop', 'expose', 'ports.app_protocol', 'pull_policy'];
+const harmless = ['annotations', 'attach', 'develop', 'expose', 'ports.app_protocol'];
 
 const fixedAddress = "the cluster chooses the address: use the service's name instead";
 const cpuLimit = 'the service has no such limit: write "cpus: NUMBER"';

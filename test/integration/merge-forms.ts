@@ -145,6 +145,7 @@ export const forms: Forms = {
   ],
   privileged: switches,
   profiles: lists('on', 'off'),
+  pull_policy: ['always', 'missing'],
   read_only: switches,
   restart: ['always', 'on-failure:2'],
   runtime: words,

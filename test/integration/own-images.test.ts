@@ -384,7 +384,7 @@ describe('what runs is what was meant', () => {
     expect(asked).toEqual(['redis:latest']);
   });
 
-  test('a build under a tag of its own goes to production without a warning, until that tag moves', async () => {
+  test('a build under a tag of its own goes to production, until that tag moves', async () => {
     for (const tag of ['c1', 'c2']) {
       compose({ web: { ...web, image: `acme/app:${tag}` } });
       const tested = await build('trial', tag);
@@ -392,13 +392,54 @@ describe('what runs is what was meant', () => {
       expect(await imageOf('real_web')).toBe(tested);
     }
     await build('trial', 'other');
-    expect(await ok('stack deploy -d real')).toMatch(/^WARNING: real_web takes .* the stack trial\. The tag moves/m);
+    expect(await cli('stack deploy -d real')).toMatchObject(failure(/is unchanged, .* for the stack trial\./));
   });
 
-  test("another stack's build is taken with a warning, and after a rollback only under a new name", async () => {
+  test('a commit that CI builds again is promoted again under its tag', async () => {
+    initGit();
+    write('.git/info/exclude', 'compose.yaml');
+    compose({ web: { ...web, image: `rerun/app:${commit()}` } });
+    for (const run of ['first', 'second']) {
+      const tested = await build('rerun-trial', run);
+      await ok('stack deploy -d rerun');
+      expect(await imageOf('rerun_web')).toBe(tested);
+    }
+  });
+
+  test("a preview's build stays out of production, also after the preview is removed", async () => {
+    const site = { ...web, image: 'site' };
+    compose({ web: site });
+    const [released] = [await build('main', 'released'), await build('preview', 'draft')];
+    await ok('stack rm --detach=false preview');
+    for (const keys of [{}, { build: undefined }]) {
+      compose({ web: { ...site, ...keys, environment: { A: '1' } } });
+      expect(await cli('stack deploy -d main')).toMatchObject(failure(/is unchanged, .* for the stack preview\./));
+    }
+    compose({ web: { ...site, pull_policy: 'never' }, worker: { image: 'site' } });
+    await ok('stack deploy -d main');
+    expect([await imageOf('main_web'), await imageOf('main_worker')]).toEqual([released, released]);
+  });
+
+  test.each([undefined, 'never'])('a loaded image reaches a service with data, by the policy %s', async (policy) => {
+    const stack = `loaded-${policy}`;
+    compose({ web: { ...web, image: stack, volumes: ['/data'], pull_policy: policy } });
+    const built = await build(stack, 'built');
+    prepare([dir, 'loaded']);
+    await ok(`image load -i ${own}.tar --name ${stack}`);
+    await ok(`stack deploy -d ${stack}`);
+    expect(await imageOf(`${stack}_web`)).not.toBe(built);
+  });
+
+  test("another stack's build is taken only if the file says so, and after a rollback only under a new name", async () => {
     compose({ web: { ...web, image: 'both' } });
     const [first, second] = [await build('live', 'first'), await build('staging', 'second')];
-    expect(await ok('stack deploy -d live')).toMatch(/^WARNING: live_web takes .* the stack staging\./m);
+    expect(await cli('stack deploy -d live')).toMatchObject(failure(/is unchanged, .* for the stack staging\./));
+    await ok('stack deploy -d --resolve-image changed live');
+    expect(await imageOf('live_web')).toBe(first);
+    await ok('stack deploy -d first-time');
+    expect(await imageOf('first-time_web')).toBe(second);
+    compose({ web: { ...web, image: 'both', pull_policy: 'always' } });
+    await ok('stack deploy -d live');
     expect(await imageOf('live_web')).toBe(second);
     await ok('stack rollback -d --to 1 live');
     await build('staging', 'second');
@@ -547,11 +588,30 @@ describe("a build under a registry's name", () => {
     }
   });
 
-  test('gives way with a warning if the registry could not be asked, until the same build records it', async () => {
-    await build('blind', 'today', down);
-    expect(await cli('stack diff blind', registry('old'))).toMatchObject(failure(/WARNING: blind_web .* may be older/));
+  test('stops a deploy if the registry could not be asked, until the same build records it', async () => {
+    const built = await build('blind', 'today', down);
+    expect(await cli('stack deploy -d blind', registry('old'))).toMatchObject(failure(/Error: .* may be older/));
+    compose({ web: { ...web, image }, worker: { image } });
+    await ok('stack deploy -d --resolve-image changed blind', registry('old'));
+    expect([await imageOf('blind_web'), await imageOf('blind_worker')]).toEqual([built, built]);
     await build('blind', 'today', registry('old'));
     await ok('stack diff blind', registry('old'));
+  });
+
+  test('gives way to an image of unknown age if the file says so', async () => {
+    await build('asked', 'today', down);
+    compose({ web: { ...web, image, pull_policy: 'always' } });
+    await ok('stack deploy -d asked', registry('old'));
+    expect(await imageOf('asked_web')).toContain(digestOf('old'));
+  });
+
+  test("is not pushed while another service's moved tag stops the deploy", async () => {
+    compose({ web: { ...web, image }, wiki: { image: 'wiki', volumes: ['/data'] } });
+    await build('beside', 'first', registry('old'));
+    const before = await state();
+    prepare([dir, 'second']);
+    expect(await cli('stack deploy -d --build beside', registry('new'))).toMatchObject(failure(/new version of wiki/));
+    expect(await state()).toEqual(before);
   });
 
   test('is not stopped by a refused login, but another image is, before the push', async () => {
@@ -861,6 +921,7 @@ describe('/v2/', () => {
     expect(await put(good, `${tag}?standsFor=a.example/b&registryDigest=1`)).toMatchObject(
       refusal(400, 'DIGEST_INVALID'),
     );
+    expect(await put(good, `${tag}?builtFor=${'a'.repeat(256)}`)).toMatchObject(refusal(400, 'NAME_INVALID'));
     expect(await put('{')).toMatchObject(refusal(400, 'MANIFEST_INVALID'));
     expect(await put(good.padEnd(9_000_000))).toMatchObject(refusal(413, 'MANIFEST_INVALID'));
     for (const path of ['/v2/a/B/manifests/1', '/v2/a/manifests/-1', '/v2/a%0A/blobs/uploads/x'])

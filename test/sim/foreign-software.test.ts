@@ -79,9 +79,9 @@ test('an open port, a moving tag and a supervisor that gives up are each told on
 
   git.environment = { PASSWORD: 'right' };
   moveTag('b');
-  const warnings = listWarnings(await deploy('--dry-run'));
-  expect(warnings).toEqual([expect.stringMatching(/app_flows gets a new image, because the tag flows has moved/)]);
-  expect(listWarnings(await deploy(/deploy with (.*)/.exec(warnings[0])[1]))).toEqual([]);
+  const refused = await scene.shell.run('stack deploy -d -c - app', JSON.stringify(file));
+  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('a new version of flows:latest') });
+  expect(listWarnings(await deploy(/deploy with (.*)/.exec(refused.stderr)[1]))).toEqual([]);
   expect(scene.view.serviceByName('app_flows').spec.TaskTemplate.ContainerSpec.Image).toMatch(/:a+$/);
   await scene.waitFor('good news', () => scene.messages.length > 1);
   expect(scene.messages[1]).toMatch(/resolved: service app_git/);

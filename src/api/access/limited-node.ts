@@ -3,7 +3,7 @@
  * member of a backend does not compile until this file allows or refuses it.
  */
 import { ClusterError } from '../../lib/errors.ts';
-import { ownsName } from '../../model/access.ts';
+import { hasStack, ownsName } from '../../model/access.ts';
 import type { BackupRun } from '../../model/messages/backups.ts';
 import type { ClusterImages } from '../../model/messages/cluster-images.ts';
 import type { ControlResponse, ManagerBackend, NodeBackend } from '../../model/messages/control.ts';
@@ -96,6 +96,7 @@ function limitImages({ images, view }: ManagerBackend, accessId: string): Cluste
         names: row.names.filter(mayPush),
         neededBy: row.neededBy.filter((name) => ownsName(limit, name)),
         ...(row.neededBy.some((name) => !ownsName(limit, name)) && { hasHiddenUsers: true as const }),
+        ...(row.builtFor !== undefined && !hasStack(limit, row.builtFor) && { builtFor: '' }),
         ...(standsFor && { standsFor: standsFor.filter(({ name }) => mayPush(name)) }),
       }));
       return rows.filter(

@@ -20,6 +20,8 @@ import { httpStatus } from '../errors.ts';
 import { param } from '../query.ts';
 import type { Headers } from '../respond.ts';
 
+const stackLengthMax = 255;
+
 interface Asked {
   readonly images: ClusterImages;
   readonly request: FastifyRequest;
@@ -191,12 +193,20 @@ function readRegistryTag(request: FastifyRequest): RegistryTag | undefined {
   return { name: tagOf(name), digest };
 }
 
+/** Reads our own parameter of a push: the stack that the image was built for. */
+function readStack(request: FastifyRequest): string | undefined {
+  const stack = param(request, 'builtFor');
+  if (stack.length > stackLengthMax)
+    throw new PushError('NAME_INVALID', 'builtFor is too long for the name of a stack');
+  return stack === '' ? undefined : stack;
+}
+
 async function putManifest({ images, request, repository, reference, by }: Asked): Promise<Answer> {
   const body = await readUpTo(bodyOf(request.raw), manifestBytesMax);
   if (body === undefined)
     return refusal(413, 'MANIFEST_INVALID', `a manifest may have at most ${manifestBytesMax} bytes`);
   const manifest = { mediaType: request.headers['content-type']?.split(';')[0] ?? '', body };
-  const name = defined({ repository, reference, standsFor: readRegistryTag(request) });
+  const name = defined({ repository, reference, standsFor: readRegistryTag(request), builtFor: readStack(request) });
   const { digest, warning } = await images.putManifest(name, manifest, by);
   // The status is not 503, because Docker shows the reason only for a 4xx. 429 says that a retry
   // may succeed.

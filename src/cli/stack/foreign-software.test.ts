@@ -10,10 +10,9 @@ import { parse } from 'yaml';
 import { TestApi } from '../../api/testing/fake-node.ts';
 import { createClient } from '../../client/index.ts';
 import { runCommand } from '../testing/fake-daemon.ts';
-import { warnOfMovedTags } from './deploy/moved-tags.ts';
 
 const makeDigest = (letter: string) => `sha256:${letter.repeat(64)}`;
-const said = { port: 'leads past the', tag: 'has moved in its registry', upload: 'only root can read' };
+const said = { port: 'leads past the', upload: 'only root can read' };
 
 /** The node has no agent here, so this answers for it: it has none of the bound paths. */
 function connect(endpoint) {
@@ -29,8 +28,7 @@ async function makeCluster() {
     await api.app.close();
     rmSync(cwd, { recursive: true });
   });
-  const registry = { digest: makeDigest('a') };
-  api.node.resolveImage = async () => ({ mediaType: '', size: 1, platforms: [], ...registry });
+  api.node.resolveImage = async () => ({ mediaType: '', size: 1, platforms: [], digest: makeDigest('a') });
   const run = async (line: string | string[], file: object = {}, variables = {}) => {
     const env = { ...variables, PATH: process.env.PATH, TSCLUSTER_HOST: `unix://${cwd}/api.sock` };
     const words = Array.isArray(line) ? line : line.split(' ');
@@ -41,7 +39,7 @@ async function makeCluster() {
   const shared = { secrets: { staff: { content: 'ann:pw' } }, volumes: { data: {} } };
   const deploy = (web: object) =>
     run('stack deploy -d -c - app', { ...shared, services: { web: { image: 'x', ...web } } });
-  return { cwd, registry, run, deploy };
+  return { cwd, run, deploy };
 }
 
 describe('a published port', () => {
@@ -72,42 +70,6 @@ describe('a published port', () => {
       expect(await update(`${remedy} --route-add b:80,tls=off`)).not.toContain(said.port);
     },
   );
-});
-
-describe('a tag that has moved', () => {
-  test.each([
-    ['data:/data', 'x', 'x', true],
-    ['/srv/data:/data', 'x:1', 'x:1', true],
-    ['data:/data:ro', 'x', 'x', false],
-    ['/data', 'x', 'x', true],
-    ['/app/node_modules', 'x', 'x', false],
-    ['/var/log/app:/out', 'x', 'x', false],
-    ['/etc/localtime:/etc/localtime', 'x', 'x', false],
-    ['/run/app.sock:/app.sock', 'x', 'x', false],
-    ['data:/data', 'x:1', 'x:2', false],
-    ['data:/data', `x:1@${makeDigest('a')}`, 'x:1', false],
-    ['data:/data', 'x:1', `x:1@${makeDigest('b')}`, false],
-  ])('with the mount %s, from %s to %s, is warned of: %s', async (mount, before, after, isSaid) => {
-    const { deploy, registry } = await makeCluster();
-    await deploy({ image: before, volumes: [mount] });
-    registry.digest = makeDigest('b');
-    expect((await deploy({ image: after, volumes: [mount] })).includes(said.tag)).toBe(isSaid);
-    expect(await deploy({ image: after, volumes: [mount], command: 'other' })).not.toContain(said.tag);
-  });
-
-  test("is no news if the user's own push has moved it", async () => {
-    const [written, before, spec] = ['x', `x:latest@${makeDigest('a')}`, `x:latest@${makeDigest('b')}`].map(
-      (Image) => ({
-        Name: 'web',
-        Labels: { 'com.docker.stack.image': 'x' },
-        TaskTemplate: { ContainerSpec: { Image, Mounts: [{ Type: 'volume', Source: 'data', Target: '/data' }] } },
-      }),
-    );
-    const operations = [{ kind: 'service', spec, existing: { Spec: before } }];
-    const warn = (pushed: string) =>
-      warnOfMovedTags({ services: [{ spec: written }] }, operations, async () => [{ digest: makeDigest(pushed) }]);
-    expect([await warn('b'), await warn('c')]).toMatchObject([[], [{ kind: 'moved-tag' }]]);
-  });
 });
 
 test.each([

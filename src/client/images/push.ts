@@ -25,7 +25,7 @@ const waitsMax = 30;
 export async function pushImage(
   http: Transport,
   image: LocalImage,
-  { repository, reference, standsFor }: ManifestName,
+  { repository, reference, standsFor, builtFor }: ManifestName,
   onWait: (why: string) => void,
 ): Promise<Pushed> {
   const base = `/v2/${repository}`;
@@ -44,7 +44,7 @@ export async function pushImage(
     }
   };
   for (const child of image.children) await put(child, child.digest);
-  await put(image, reference, { standsFor: standsFor?.name, registryDigest: standsFor?.digest });
+  await put(image, reference, { standsFor: standsFor?.name, registryDigest: standsFor?.digest, builtFor });
   const sizes = sent.filter(({ digest }) => layers.has(digest)).map(({ size }) => size);
   return { layers: layers.size, sentLayers: sizes.length, sentBytes: sizes.reduce((sum, size) => sum + size, 0) };
 }

@@ -23,7 +23,10 @@ const namesMax = 100;
  */
 const recording = new SerialQueues<ClusterView>();
 
-export const recordImage: Handler<'image.record'> = ({ store }, { image, repository, names, nodeId, standsFor }) =>
+export const recordImage: Handler<'image.record'> = (
+  { store },
+  { image, repository, names, nodeId, standsFor, builtFor },
+) =>
   recording.run(store.view, () =>
     store.transact((tx) => {
       for (const other of [...tx.list('image')]) {
@@ -38,6 +41,7 @@ export const recordImage: Handler<'image.record'> = ({ store }, { image, reposit
         pushedAt: tx.now,
         names: [...new Set([...(known?.names ?? []), ...names])],
         ...(standsFor && { standsFor: [...otherTags, standsFor].slice(-namesMax) }),
+        ...(builtFor !== undefined && { builtFor }),
       };
       if (pushed.names.length > namesMax) throw tooMany(`this image has ${namesMax} names`);
       if (known === undefined) {
@@ -48,8 +52,9 @@ export const recordImage: Handler<'image.record'> = ({ store }, { image, reposit
       // A multi-platform index may be pushed again with other platforms.
       const added = image.platforms.filter((one) => !covers(known, { platforms: [one] }));
       const others = added.length > 0 ? [] : known.holders.filter((id) => id !== nodeId);
+      const { builtFor: _, ...lasting } = known;
       tx.update('image', {
-        ...known,
+        ...lasting,
         ...pushed,
         platforms: [...known.platforms, ...added],
         totalBytes: Math.max(known.totalBytes, image.totalBytes),

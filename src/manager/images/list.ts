@@ -43,8 +43,8 @@ export async function listImages(
   );
   const rows: ClusterImageRow[] = [];
   for (const image of pushed) {
-    const { id, repository, names, holders, pushedAt, standsFor } = image;
-    const build = defined({ commit: commits.get(id), standsFor });
+    const { id, repository, names, holders, pushedAt, standsFor, builtFor } = image;
+    const build = defined({ commit: commits.get(id), standsFor, builtFor });
     if (names.length > 0 || users.has(id) || !inIndex.has(id))
       rows.push({ ...row(image, holders), repository, names, origin: 'pushed', storedAt: pushedAt, ...build });
   }

@@ -19,6 +19,8 @@ export interface Image extends StoreObject, ImageSummary {
    * such build.
    */
   readonly standsFor?: readonly RegistryTag[];
+  /** The stack whose deploy made the last push. Absent: no deploy did, or one up to 0.9.0. */
+  readonly builtFor?: string;
   /** When the image last lost a name to another image. */
   readonly renamedAt?: number;
   /**

@@ -37,6 +37,8 @@ export interface ManifestName {
    * Set in the push of a build: what a registry has under the name that the image was built for.
    */
   readonly standsFor?: RegistryTag;
+  /** Set in the push of a build: the stack that is being deployed. */
+  readonly builtFor?: string;
 }
 
 export interface ManifestBytes {
@@ -123,6 +125,8 @@ export interface ClusterImageRow {
   /** The git commit that the image was built from, as long as a service remembers that. */
   readonly commit?: string;
   readonly standsFor?: readonly RegistryTag[];
+  /** See `Image`. Empty: a stack that the caller's limited access does not see. */
+  readonly builtFor?: string;
 }
 
 /** The answer to `DELETE /images/NAME`, as in Docker. */

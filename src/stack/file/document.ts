@@ -73,6 +73,7 @@ export interface ServiceEntry {
   readonly group_add?: readonly string[];
   readonly platform?: string;
   readonly profiles?: readonly string[];
+  readonly pull_policy?: string;
   readonly security_opt?: readonly string[];
   readonly shm_size?: string;
   readonly tmpfs?: readonly string[];

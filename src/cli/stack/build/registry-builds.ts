@@ -13,10 +13,10 @@ import { isDigest } from '../../../model/images/blob-store.ts';
 import type { RegistryTag } from '../../../model/images/image.ts';
 import type { ClusterImageRow } from '../../../model/messages/cluster-images.ts';
 import type { NoticeKind } from '../../../model/notice-kinds.ts';
-import { digestIn, hasRegistryHost, imageIn, keepingPin, tagOf } from '../../../model/releases/image-pin.ts';
+import { digestIn, hasRegistryHost, imageIn, tagOf } from '../../../model/releases/image-pin.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { ServicePlan } from '../../../stack/convert.ts';
-import { isMigration } from '../../../stack/deploy/last-deploy.ts';
+import { pinAsBefore, pinAsInStack, refuseOtherImage, type TagAnswer } from '../../../stack/deploy/pull-policy.ts';
 import { type Choice, describeBuild, type ListPushed } from './earlier-builds.ts';
 
 /**
@@ -34,19 +34,22 @@ interface Lookups {
   /** The stack's services now. */
   readonly present: readonly ApiService[];
   readonly listPushed: ListPushed;
+  readonly answer: TagAnswer | undefined;
   /** Absent: the user wants no lookup. */
   readonly lookup: Lookup | undefined;
   /** Gives the spec as if nothing had been built. */
   readonly resolve: () => ServiceSpec;
 }
 
-/** Keeps a service on its stack's build, unless the registry's image has changed since. */
+/**
+ * Keeps a service on its stack's build, unless the registry's image has changed since. If nobody
+ * knows whether it has, the user has to choose.
+ */
 export async function chooseBuildOrRegistry(service: ServicePlan, lookups: Lookups): Promise<Choice> {
   const name = withDefaultTag(imageIn(service.spec));
-  const kept = hasRegistryHost(name) ? pinAsInStack(service.spec, lookups.present) : undefined;
-  const pushed = kept === undefined ? [] : await lookups.listPushed();
-  const build = kept && pushed.find(({ digest }) => digest === digestIn(imageIn(kept)));
-  if (kept === undefined || build === undefined) return { ...service, spec: lookups.resolve() };
+  const found = await findStackBuild(service.spec, lookups.present, lookups.listPushed);
+  if (found === undefined) return { ...service, spec: lookups.resolve() };
+  const [{ kept, build }, pushed] = [found, await lookups.listPushed()];
   const choose = (spec: ServiceSpec, kind: NoticeKind, text: string): Choice => ({
     ...service,
     spec,
@@ -66,24 +69,33 @@ export async function chooseBuildOrRegistry(service: ServicePlan, lookups: Looku
       return choose(kept, 'kept-build', `keeps ${what}, because the registry has no newer image. ${advice}`);
     }
   }
+  const isInDoubt = recorded === undefined && pinAsBefore(service.spec, lookups.present) !== undefined;
+  if (isInDoubt && lookups.answer === 'keep') return { ...service, spec: kept };
   const spec = lookups.resolve();
-  if (pushed.some(({ digest }) => digest === digestIn(imageIn(spec)))) return { ...service, spec };
-  const takes = `takes the registry's image in place of ${what}`;
-  return recorded === undefined
-    ? choose(spec, 'registry-build', `${takes}, although it may be older. To run your own code, deploy with --build`)
-    : choose(spec, 'replaced-build', `${takes}, because it has changed since`);
+  const digest = digestIn(imageIn(spec));
+  if (pushed.some((one) => one.digest === digest)) return { ...service, spec };
+  if (recorded !== undefined)
+    return choose(
+      spec,
+      'replaced-build',
+      `takes the registry's image in place of ${what}, because it has changed since`,
+    );
+  // Without a digest, each node would ask the registry by itself.
+  if (isInDoubt && digest === undefined) return { ...service, spec: kept };
+  if (!isInDoubt || lookups.answer === 'take') return { ...service, spec };
+  const other = `the registry's image, which may be older than ${what} that runs`;
+  return { ...service, spec, obstacle: refuseOtherImage(service.key, other, 'Deploy with --build') };
 }
 
-/**
- * Pins the spec to the digest that its service runs under the image's name, or else to the digest
- * that another service of the stack runs under that name.
- */
-function pinAsInStack(spec: ServiceSpec, present: readonly ApiService[]): ServiceSpec | undefined {
-  const own = keepingPin(spec, present.find(({ Spec }) => Spec.Name === spec.Name)?.Spec);
-  if (own !== undefined) return own;
-  const users = present.filter(({ Spec }) => keepingPin(spec, Spec) !== undefined);
-  // A migration keeps the image of a release that was rolled back.
-  return keepingPin(spec, (users.find((one) => !isMigration(one, present)) ?? users[0])?.Spec);
+/** Finds the build that the stack runs under a registry's name, and pins the spec to it. */
+export async function findStackBuild(
+  spec: ServiceSpec,
+  present: readonly ApiService[],
+  listPushed: ListPushed,
+): Promise<{ readonly kept: ServiceSpec; readonly build: ClusterImageRow } | undefined> {
+  const kept = hasRegistryHost(withDefaultTag(imageIn(spec))) ? pinAsInStack(spec, present) : undefined;
+  const build = kept && (await listPushed()).find(({ digest }) => digest === digestIn(imageIn(kept)));
+  return kept && build && { kept, build };
 }
 
 /** Finds what the registry had at this stack's last build, also if that was rolled back. */
