@@ -1,10 +1,11 @@
 /** Upgrades a cluster of real hosts node by node and under load, from each release that may share it. */
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { isTooOld } from '../../src/model/oldest-peer.ts';
 import { isAll } from '../support/tier.ts';
 import { capture, switchOf } from './capture.ts';
 import { containerMap, leaderOf, nodeTable, taskTable } from './cluster.ts';
-import { type Host, type Hosts, until } from './hosts.ts';
+import { type Host, type Hosts, projectDir, until } from './hosts.ts';
 import { PreviousCluster } from './previous-cluster.ts';
 import { getVersion, hasPreviousCommit, lastRelease, releases } from './previous-version.ts';
 
@@ -83,6 +84,8 @@ test.for(isAll ? peers : [lastRelease])(
     }
     cluster = await PreviousCluster.start(commit, { prefix: 'tsup', network: '10.132.0', count: 5, managerCount: 3 });
     hosts = cluster.hosts;
+    const deploy = ['stack', 'deploy', '-q', '-c', join(projectDir, 'stacks/hello.yml'), 'hello'];
+    await cluster.previous.ok(deploy);
     const [before, idsBefore] = [await containerMap(hosts), await cluster.listContainerIds()];
     const leader = await leaderOf(hosts, hosts.host(1));
 
@@ -93,6 +96,7 @@ test.for(isAll ? peers : [lastRelease])(
     await changeRoles(hosts.host(5));
     await upgrade(hosts.host(5));
     expect(await cluster.listContainerIds()).toEqual(idsBefore);
+    await hosts.host(1).ok(deploy);
 
     await restart(hosts.host(4));
     await restartUnderLog(await leaderOf(hosts, leader));
@@ -105,7 +109,8 @@ test.for(isAll ? peers : [lastRelease])(
     await cluster.startPrevious(leader);
     await cluster.awaitReady(leader, getVersion(commit));
     const listServices = () => leader.ok(['service', 'ls', '--format', '{{.Name}}']);
-    await until('the end of the jobs', async () => (await listServices()) === 'db\nweb\n' || undefined);
+    const lasting = 'db\nhello_ticker\nhello_web\nweb\n';
+    await until('the end of the jobs', async () => (await listServices()) === lasting || undefined);
     expect(await containerMap(hosts)).toBe(before);
     expect(await taskTable(leader, 'web')).toHaveLength(5);
     await cluster.expectDatabaseMoves();
