@@ -1,7 +1,17 @@
 /** The README's path from top to bottom, and then docs/from-swarm.md with a volume and Traefik. */
-import { chmodSync, chownSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { dockerSocket } from '../../src/model/api-socket.ts';
 import { findProgram } from '../../src/worker/system/programs.ts';
 import { pushImage } from '../fixtures/images.ts';
 import { buildTraefikImage } from '../fixtures/traefik.ts';
@@ -76,13 +86,14 @@ test('a volume comes from Swarm and goes back, with its owners and without outda
   expect(statSync(join(data, 'rows')).uid).toBe(999);
 });
 
-test.skipIf(traefik === undefined)("Traefik serves by its labels once it has tscluster's socket", async () => {
+test.skipIf(traefik === undefined)("Traefik serves by its labels, with Docker's path for the socket", async () => {
   await pushImage(hosts.mirrors[0], 'library/traefik:v3.7', buildTraefikImage(traefik));
-  const blocks = readSection('Your Traefik stack');
-  const unchanged = blocks[0].text.replace(manager.socket, '/var/run/docker.sock');
-  const { stdout, stderr } = await manager.cli(['stack', 'deploy', '--dry-run', '-c', '-', 'edge'], unchanged);
-  expect(stdout + stderr).toMatch(/WILL FAIL.*mount \/run\/tscluster\/tscluster.sock/);
-  await guide.follow(blocks);
+  const [file, ...steps] = readSection('Your Traefik stack');
+  expect(file.text).toContain(`- ${dockerSocket}:`);
+  // These hosts see the machine's files, and Traefik must not reach a Docker Engine there.
+  const text = existsSync(dockerSocket) ? file.text.replace(dockerSocket, manager.socket) : file.text;
+  await guide.follow([{ ...file, text }, ...steps]);
+  expect(await manager.ok(['stack', 'deploy', '-c', '-', 'edge'], text)).toContain('0 new, 0 changed');
   await manager.ok(['stack', 'rm', 'edge']);
 });
 

@@ -6,6 +6,7 @@ import { hasStack, type Named, owns } from '../../model/access.ts';
 import type { AccessRefusal } from '../../model/messages/api-access.ts';
 import type { PlanRequest } from '../../model/messages/control.ts';
 import { imageIn } from '../../model/releases/image-pin.ts';
+import { keepOwnSocket, settleNewSocket } from '../../model/services/docker-socket.ts';
 import { stackLabel } from '../../model/services/labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { listSuspendingNeeds } from './causes.ts';
@@ -42,7 +43,7 @@ export function listRefusals(
     const ownership = needOwnership(limit, spec);
     if (ownership.length > 0) return ownership;
     return [
-      ...listServiceNeeds(view, limit, spec),
+      ...listWrittenNeeds(caller, spec),
       ...(built.includes(spec.Name) ? needImage(limit, imageIn(spec)) : []),
       ...listSuspendingNeeds(view, spec, now),
     ];
@@ -53,6 +54,18 @@ export function listRefusals(
       (plan[`${kind}s`] ?? []).flatMap((spec) => refuse(kind, spec.Name, listPlannedNeeds(caller, kind, spec))),
     ),
   ];
+}
+
+/**
+ * Lists the needs of the spec as the leader will store it. Only the managers know which socket a
+ * new service gets, so the grant for either passes here, and the guard decides.
+ */
+function listWrittenNeeds({ view, access: { limit } }: Caller, spec: ServiceSpec): readonly Need[] {
+  const present = view.serviceByName(spec.Name)?.spec;
+  if (present !== undefined) return listServiceNeeds(view, limit, keepOwnSocket(spec, present));
+  const asGiven = listServiceNeeds(view, limit, spec);
+  const settled = settleNewSocket(spec, () => true);
+  return asGiven.length === 0 || settled === spec ? asGiven : listServiceNeeds(view, limit, settled);
 }
 
 /**

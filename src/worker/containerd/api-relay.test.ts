@@ -27,6 +27,7 @@ test('the relay serves a link to a socket that is not there yet, and follows a d
   expect(await relay.openFor('a', second)).toBeUndefined();
   const socket = (await relay.openFor('a', join(dir, 'docker.sock'))) ?? expect.fail();
   expect(await relay.openFor('b', first)).toBe(socket);
+  expect(await relay.openFor('b', '/run/tscluster/tscluster.sock')).toBe(socket);
   await Promise.all([daemon(first), daemon(second)]);
   expect(await text(connect(socket).end('hi'))).toBe(`${first} hi`);
 

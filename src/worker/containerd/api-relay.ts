@@ -10,6 +10,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { makeFolder } from '../../lib/atomic-file.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
+import { defaultSocket } from '../../model/api-socket.ts';
 import { embed } from '../system/embedded.ts';
 import { namesIn, removeTree, touch } from '../system/files.ts';
 import { runUnqueued } from '../system/run.ts';
@@ -44,10 +45,7 @@ export class ApiRelay {
    * needed. Returns undefined if `source` is not the API socket.
    */
   async openFor(taskId: string, source: string): Promise<string | undefined> {
-    // Other paths are not resolved, because a file server that does not answer would block that.
-    if (!source.endsWith('.sock') && basename(source) !== basename(this.#apiSocket)) return undefined;
-    const [wanted, api] = await Promise.all([destination(source), destination(this.#apiSocket)]);
-    if (wanted !== api) return undefined;
+    if (!(await this.#isApiSocket(source))) return undefined;
     const socket = join(this.#folder, 'sock');
     await this.#queue.run(async () => {
       await makeFolder(join(this.#folder, 'tasks'), 0o700);
@@ -56,6 +54,15 @@ export class ApiRelay {
       if (!(await answers(socket))) await this.#start(socket);
     });
     return socket;
+  }
+
+  async #isApiSocket(source: string): Promise<boolean> {
+    // A spec has one path for all nodes, so the default one also stands for another `--socket`.
+    if (source === defaultSocket) return true;
+    // Other paths are not resolved, because a file server that does not answer would block that.
+    if (!source.endsWith('.sock') && basename(source) !== basename(this.#apiSocket)) return false;
+    const [wanted, api] = await Promise.all([destination(source), destination(this.#apiSocket)]);
+    return wanted === api;
   }
 
   /** Notes that a task no longer mounts the socket. The relay ends with its last task. */
