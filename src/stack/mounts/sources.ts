@@ -26,8 +26,12 @@ export interface MountSource {
   readonly relative: string;
   /** At least one mount writes the path as a relative path. */
   readonly isRelative: boolean;
+  /** Every mount writes the path as one below `~`. */
+  readonly isBelowHome: boolean;
   /** The name of the volume or the secret that the path may become. */
   readonly name: string;
+  /** Another name that 0.9.0 gave to the volume of a path below `~`, if `x-mount` asked for one. */
+  readonly formerName?: string;
   /**
    * The mounts of the path. Messages are about the first, which is a writable mount if there is
    * any.
@@ -76,13 +80,31 @@ export function sourcesOf(stack: string, loaded: LoadedStack): readonly MountSou
   return binds.map(({ path, uses }) => {
     const isRelative = uses.some(({ origin }) => !isAbsolute(origin.source) && !/^~(\/|$)/.test(origin.source));
     const inner = relative(directory, path).split(sep).join('/') || '.';
-    const name = nameOf(
-      stack,
-      isRelative || contains(directory, path) ? inner : posix.normalize(uses[0].origin.source),
+    const written = posix.normalize(uses[0].origin.source);
+    const name = nameOf(stack, isRelative || contains(directory, path) ? inner : written);
+    const isBelowHome = uses.every(
+      ({ origin }) => /^~\/./.test(posix.normalize(origin.source)) && origin.source.startsWith('~/'),
     );
+    // Colleagues keep the project in different places, so only the path as written is the same.
+    const isUploaded = uses.some(({ use }) => use['x-mount'] === 'files');
+    const ofHome = isBelowHome && !isUploaded ? nameOf(stack, written.replace(/\/$/, '')) : name;
+    const names = ofHome === name ? { name } : { name: ofHome, formerName: name };
     const first = uses.find(({ use }) => use.read_only !== true) ?? uses[0];
-    return { path, relative: inner, isRelative, name, uses: [first, ...uses.filter((one) => one !== first)] };
+    return {
+      path,
+      relative: inner,
+      isRelative,
+      isBelowHome,
+      ...names,
+      uses: [first, ...uses.filter((one) => one !== first)],
+    };
   });
+}
+
+/** Lets a path keep the volume that it has under its former name. */
+export function keepFormerName(source: MountSource, volumes: ReadonlySet<string>): MountSource {
+  const { name, formerName = name } = source;
+  return volumes.has(formerName) && !volumes.has(name) ? { ...source, name: formerName } : source;
 }
 
 /**
