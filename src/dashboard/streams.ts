@@ -4,7 +4,7 @@ import type { ApiEvent, Client } from '../client/index.ts';
 import type { Clock } from '../lib/clock.ts';
 import { invalid, messageOf } from '../lib/errors.ts';
 import { quote } from '../lib/text.ts';
-import { isBookkeeping } from '../presentation/event-text.ts';
+import { hideExecArguments, isBookkeeping } from '../presentation/event-text.ts';
 import { diff, emptyState, type Patch } from '../presentation/state.ts';
 import { watchCluster } from '../presentation/watch.ts';
 import type { Params } from './calls.ts';
@@ -60,7 +60,8 @@ async function* patches(client: Client, clock: Clock, signal: AbortSignal): Asyn
   }
 }
 
-async function* events(client: Client, { service, task, node }: Params, signal: AbortSignal): AsyncGenerator<ApiEvent> {
+async function* events(client: Client, params: Params, signal: AbortSignal): AsyncGenerator<ApiEvent> {
+  const { service, task, node, values } = params;
   const selected = Object.entries({ service, task, node }).flatMap(([key, id]) =>
     id === undefined ? [] : [[key, [id]] as const],
   );
@@ -71,7 +72,7 @@ async function* events(client: Client, { service, task, node }: Params, signal: 
   };
   for await (const event of client.events(filters, signal, { tail: `${pastEventsMax}` })) {
     if (event.message !== undefined) throw new Error(event.message);
-    if (!isBookkeeping(event)) yield event;
+    if (!isBookkeeping(event)) yield values === 'shown' ? event : hideExecArguments(event);
   }
   throw new Error('The manager has closed the connection');
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { describeEvent, isBookkeeping } from './event-text.ts';
+import { describeEvent, hideExecArguments, isBookkeeping } from './event-text.ts';
 
 const makeUpdate = (Type, Attributes) => ({ Type, Action: 'update', Actor: { Attributes } });
 
@@ -24,4 +24,15 @@ test.each([
 ])('an update of the cluster with %j is %j', (attributes, shown) => {
   const event = makeUpdate('cluster', attributes);
   expect(isBookkeeping(event) ? 'hidden' : describeEvent(event)).toEqual(shown);
+});
+
+test.each([
+  ['exec_start: mysql -ppw', 'Ran mysql (hidden)'],
+  ['exec_start: KEY=pw app', 'Ran (hidden)'],
+  ['exec_start: sh', 'Ran sh'],
+  ['exec_start', 'Ran a command'],
+])('without its arguments, "%s" reads "%s"', (Action, text) => {
+  const event = hideExecArguments({ Type: 'container', Action, status: Action });
+  expect(describeEvent(event).text).toBe(text);
+  expect(JSON.stringify(event)).not.toContain('pw');
 });

@@ -2,6 +2,7 @@
 
 import { capitalize } from '../lib/text.ts';
 import type { ApiEvent } from '../model/messages/api-types.ts';
+import { hideArgumentsInLine } from '../model/values/arguments.ts';
 import { type Level, type Status } from './health.ts';
 import { shortenDigest } from './images.ts';
 
@@ -50,12 +51,22 @@ export function isBookkeeping(event: ApiEvent): boolean {
   return bookkeepers.includes(by) && event.Action === 'update' && changesIn(event).length === 0;
 }
 
+/** Hides the arguments in the event of an `exec`. Other events stay as they are. */
+export function hideExecArguments(event: ApiEvent): ApiEvent {
+  const [, verb, line] = /^(exec_start: )(.*)/s.exec(event.Action ?? '') ?? [];
+  if (line === undefined) return event;
+  const Action = `${verb}${hideArgumentsInLine(line)}`;
+  // Docker's older field `status` repeats the action.
+  return { ...event, Action, ...('status' in event && { status: Action }) };
+}
+
 function actionText(action: string, { exitCode, path, port }: Attributes): string {
   const texts: Attributes = {
     create: 'Created',
     remove: 'Removed',
     start: 'Started',
     die: exitCode === undefined ? 'Stopped' : `Exited with code ${exitCode}`,
+    exec_start: 'Ran a command',
     exec_die: exitCode === undefined ? 'Command ended' : `Command exited with code ${exitCode}`,
     'archive-path': `Copied ${path} out`,
     'extract-to-dir': `Copied files to ${path}`,

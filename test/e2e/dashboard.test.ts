@@ -94,6 +94,13 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await sees(region(page, 'Timeline'), 'Command exited with code 7');
   });
 
+  test('the arguments of an exec show only after a click', async () => {
+    await hosts.host(1).ok(['exec', 'web.1', 'echo', 'hunter2']);
+    await sees(region(page, 'Timeline'), 'Ran echo (hidden)');
+    await click(region(page, 'Timeline'), 'button', 'Show values');
+    await sees(region(page, 'Timeline'), 'Ran echo hunter2');
+  });
+
   test('a node has the figure of its disk, and its images are listed', async () => {
     await page.setViewportSize({ width: 1280, height: 720 });
     await click(page, 'link', 'Nodes');

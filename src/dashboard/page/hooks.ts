@@ -7,7 +7,7 @@ import { Loop } from '../../lib/loop.ts';
 import { usageStepMs } from '../../model/messages/usage.ts';
 import { presentUsageMs } from '../../presentation/figures.ts';
 import { applyPatch, type ClusterState, emptyState } from '../../presentation/state.ts';
-import type { About, Calls, Selection, Streams } from '../protocol.ts';
+import type { About, Calls, Selection, Streams, Values } from '../protocol.ts';
 import { call, follow } from './api.ts';
 import { clock } from './clock.ts';
 
@@ -104,7 +104,7 @@ export function useUsage(selection: Selection): Answer<Calls['usage']['result']>
  */
 export function useFeed<Name extends 'logs' | 'events'>(
   name: Name,
-  selection: Selection,
+  selection: Selection & { readonly values?: Values },
   timeOf: (item: Streams[Name]) => number,
 ) {
   type Item = Streams[Name] & { readonly key: number };

@@ -1,11 +1,13 @@
 import { useState } from 'preact/hooks';
 import type { ApiEvent } from '../../../model/messages/api-types.ts';
+import { hiddenValue } from '../../../model/values/hidden.ts';
 import { describeEvent } from '../../../presentation/event-text.ts';
 import type { ClusterState } from '../../../presentation/state.ts';
-import type { Selection } from '../../protocol.ts';
+import type { Selection, Values } from '../../protocol.ts';
 import { linkTo, timeText } from '../format.ts';
 import { useFeed } from '../hooks.ts';
 import { Badge, Empty, Filter, matches, Problem } from './basics.tsx';
+import { ValuesButton } from './values.tsx';
 
 const dayFormat = new Intl.DateTimeFormat('en', { weekday: 'long', month: 'long', day: 'numeric' });
 
@@ -14,7 +16,8 @@ const dayFormat = new Intl.DateTimeFormat('en', { weekday: 'long', month: 'long'
  * first.
  */
 export function Events({ state, selection, latest }: { state: ClusterState; selection: Selection; latest?: number }) {
-  const { items, error } = useFeed('events', selection, timeOf);
+  const [values, setValues] = useState<Values>('hidden');
+  const { items, error } = useFeed('events', { ...selection, values }, timeOf);
   const [filter, setFilter] = useState('');
   const isTimeline = selection.task !== undefined;
   const rows = (isTimeline ? items : items.toReversed())
@@ -26,6 +29,7 @@ export function Events({ state, selection, latest }: { state: ClusterState; sele
     })
     .filter(({ event, name, by, status }) => matches(filter, name, by, status.text, event.Type ?? ''))
     .slice(0, latest);
+  const hasValues = values === 'shown' || rows.some(({ event }) => event.Action?.endsWith(hiddenValue));
   return (
     <>
       {!isTimeline && latest === undefined && (
@@ -34,6 +38,7 @@ export function Events({ state, selection, latest }: { state: ClusterState; sele
         </div>
       )}
       <Problem text={error} />
+      {hasValues && <ValuesButton values={values} onChange={setValues} />}
       {/* A stream never says that it has no more events, so an empty list may still fill. */}
       {rows.length === 0 && error === '' && (
         <Empty>{items.length === 0 ? 'Waiting for events…' : 'No event matches the filter.'}</Empty>
