@@ -4,19 +4,19 @@ import { defined } from '../lib/defined.ts';
 import type { Cluster, Service } from '../model/objects.ts';
 import type { Labels, Mount, ServiceSpec, TaskSpec } from '../model/spec.ts';
 import { redactOptions } from '../model/values/volume-options.ts';
-import { hideServiceVariables } from './variables.ts';
+import { hideServiceValues } from './hidden-values.ts';
 
 /**
- * Masks the passwords and the variables of a service. Use this only for clients that cannot update
- * services: the others post the spec back as they read it, and would store the masks.
+ * Masks the passwords, variables and arguments of a service. Use this only for clients that cannot
+ * update services: the others post the spec back as they read it, and would store the masks.
  */
 export function maskService(service: Service): Service {
   const { spec, previousSpec, next } = service;
   return {
     ...service,
-    spec: hideServiceVariables(maskServiceSpec(spec)),
-    ...(previousSpec && { previousSpec: hideServiceVariables(maskServiceSpec(previousSpec)) }),
-    ...(next?.spec && { next: { ...next, spec: hideServiceVariables(maskServiceSpec(next.spec)) } }),
+    spec: hideServiceValues(maskServiceSpec(spec)),
+    ...(previousSpec && { previousSpec: hideServiceValues(maskServiceSpec(previousSpec)) }),
+    ...(next?.spec && { next: { ...next, spec: hideServiceValues(maskServiceSpec(next.spec)) } }),
   };
 }
 

@@ -37,13 +37,17 @@ async function fill({ api }: World): Promise<Readonly<Record<string, string>>> {
     const cluster = tx.cluster() ?? expect.fail();
     tx.update('cluster', { ...cluster, spec: { ...cluster.spec, TaskDefaults: { LogDriver } } });
   });
+  const commands = { Args: ['nginx', secretText], Healthcheck: { Test: ['CMD', 'probe', secretText] } };
   const { status } = await api.send({
     method: 'POST',
     url: '/services/create',
     headers: { 'x-registry-auth': registryAuth },
     payload: {
       Name: 'thing',
-      TaskTemplate: { ContainerSpec: { Image: 'nginx', Secrets, Mounts, Env: [`A=${secretText}`] }, LogDriver },
+      TaskTemplate: {
+        ContainerSpec: { Image: 'nginx', Secrets, Mounts, Env: [`A=${secretText}`], ...commands },
+        LogDriver,
+      },
     },
   });
   expect(status).toBe(201);
@@ -135,7 +139,7 @@ describe('rights', () => {
     expect((await world.ask(writer, 'DELETE /services/thing')).status).toBe(200);
   });
 
-  test('read-only access gets the names of variables on every route, and never a value', async () => {
+  test('read-only access gets the names of variables and programs on every route, but no value or argument', async () => {
     world = await World.make();
     const { api } = world;
     api.node.images = { list: async () => [] };
@@ -143,7 +147,14 @@ describe('rights', () => {
     const specOf = (word: string) => ({
       Name: 'app',
       TaskTemplate: {
-        ContainerSpec: { Image: 'nginx', Env: [`PW=marked-${word}`, 'T=marked={{.Task.Slot}}', 'BARE'] },
+        ContainerSpec: {
+          Image: 'nginx',
+          Env: [`PW=marked-${word}`, 'T=marked={{.Task.Slot}}', 'BARE'],
+          Command: ['serve', '--key=marked'],
+          Args: ['marked', word],
+          Healthcheck: { Test: ['CMD-SHELL', 'probe -a marked'] },
+          Labels: { team: 'blue' },
+        },
       },
     });
     const id = await api.service(specOf('plum'));
@@ -160,7 +171,11 @@ describe('rights', () => {
     const routes = Object.keys(rights).filter((route) => route.startsWith('GET') && !/logs|stats|\*/.test(route));
     for (const route of routes.filter((one) => ['any', 'read'].includes(rights[one]))) {
       for (const name of route.includes(':id') ? ['app', id, 'app.1', 'running', 'failed', 'unknown', selfId] : ['']) {
-        for (const query of ['until=1', 'until=1&all=1&status=1&output=1', 'until=1&insertDefaults=1&verbose=1']) {
+        for (const query of [
+          'until=1',
+          `until=1&all=1&status=1&output=1&services=${id}`,
+          'until=1&insertDefaults=1&verbose=1',
+        ]) {
           const asked = `${route.replace(':id', name)}?${query.replace('1', `${api.node.clock.now() / 1000}&since=1`)}`;
           // Each access also asks after the other, so that neither gets an answer that was cached for the other.
           const [first, whole, again] = [
@@ -173,15 +188,21 @@ describe('rights', () => {
           expect(whole.text, asked).not.toContain('(hidden)');
           if (!whole.text.includes('marked')) continue;
           carriers.add(route.slice('GET '.length));
-          expect(again.text, asked).toContain('["PW=(hidden)","T=(hidden)","BARE"]');
+          const isPs = ['GET /containers/json', 'GET /system/df'].includes(route);
+          expect(again.text, asked).toContain(isPs ? 'serve (hidden)' : '["PW=(hidden)","T=(hidden)","BARE"]');
+          expect(again.text, asked).toMatch(/"serve[" ]/);
+          expect(again.text, asked).toContain('"team":"blue"');
         }
       }
     }
     expect([...carriers].join(' ')).toBe(
-      '/containers/:id/json /services /services/:id /tasks /tasks/:id /tscluster/services/:id/history',
+      '/containers/json /containers/:id/json /services /services/:id /system/df /tasks /tasks/:id /tscluster/histories /tscluster/services/:id/history',
     );
     const history = JSON.parse((await world.ask(reader, 'GET /tscluster/services/app/history')).text);
-    expect(diffSpecs(history[1].Spec, history[0].Spec).map(({ Field }) => Field)).toEqual(['environment.PW']);
+    expect(diffSpecs(history[1].Spec, history[0].Spec).map(({ Field }) => Field)).toEqual([
+      'command',
+      'environment.PW',
+    ]);
   });
 
   test('read-only access cannot confirm a guess, with a dry run or with a filter', async () => {

@@ -11,12 +11,12 @@ import type { ClusterView } from '../../model/view.ts';
 import { isReadOnly } from '../access/rights.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
 import { parseFilters } from '../filters.ts';
+import { hideTaskValues } from '../hidden-values.ts';
 import { imageIdPattern } from '../images/select.ts';
 import { maskService } from '../passwords.ts';
 import { flag, param, pathId } from '../query.ts';
 import { convertService } from '../services/convert.ts';
 import { convertTask } from '../tasks/convert.ts';
-import { hideTaskVariables, hideVariables } from '../variables.ts';
 import { unknown } from '../volumes/convert.ts';
 import { type ContainerFacts, inspectedContainer, listedContainer } from './convert.ts';
 import { findContainer, serviceNamed } from './find.ts';
@@ -29,9 +29,10 @@ export function addContainerHandlers(app: FastifyInstance, context: ApiContext):
   app.get('/containers/json', async (request, reply) => {
     const containers = await listContainers(context, request);
     const view = freshView(context);
+    const shown = isReadOnly(context, request) ? containers.map(hideTaskValues) : containers;
     return respond.json(
       reply,
-      containers.map((task) => ({ ...listedContainer(view, task, clock.now()), ...sizes(request) })),
+      shown.map((task) => ({ ...listedContainer(view, task, clock.now()), ...sizes(request) })),
     );
   });
 
@@ -41,9 +42,8 @@ export function addContainerHandlers(app: FastifyInstance, context: ApiContext):
     const task = findContainer(view, reference);
     const facts = await readVisibleFacts(context, request, task);
     const isMasked = isReadOnly(context, request);
-    const inspected = inspectedContainer(view, task, facts);
-    const Config = isMasked ? { ...inspected.Config, Env: hideVariables(inspected.Config.Env) } : inspected.Config;
-    const container = { ...inspected, Config, ...sizes(request) };
+    const inspected = inspectedContainer(view, isMasked ? hideTaskValues(task) : task, facts);
+    const container = { ...inspected, ...sizes(request) };
     const object = swarmObject(view, reference, isMasked);
     return respond.json(reply, object === undefined ? container : { ...object, ...container, Id: object.ID });
   });
@@ -65,7 +65,7 @@ async function readVisibleFacts(context: ApiContext, request: FastifyRequest, ta
  */
 function swarmObject(view: ClusterView, reference: string, isMasked: boolean) {
   const task = view.get('task', reference);
-  if (task !== undefined) return convertTask(isMasked ? hideTaskVariables(task) : task, view.get('node', task.nodeId));
+  if (task !== undefined) return convertTask(isMasked ? hideTaskValues(task) : task, view.get('node', task.nodeId));
   const service = serviceNamed(view, reference);
   if (service === undefined) return undefined;
   return convertService(isMasked ? maskService(service) : service, clusterNetworkOf(view.cluster()).ingressPool);

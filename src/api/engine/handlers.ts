@@ -1,12 +1,15 @@
 /** Endpoints for one engine that a cluster can answer: `docker login` and `docker system df`. */
 import type { FastifyInstance } from 'fastify';
 import { invalid } from '../../lib/errors.ts';
+import type { Task } from '../../model/objects.ts';
 import { object, string } from '../../model/rules/types.ts';
 import { registryOfAddress } from '../../model/services/registry-auth.ts';
+import { isReadOnly } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
 import { listedContainer } from '../containers/convert.ts';
 import { allContainers } from '../containers/select.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
+import { hideTaskValues } from '../hidden-values.ts';
 import { imageDocuments } from '../images/convert.ts';
 import { params } from '../query.ts';
 import { readVolumes } from '../volumes/handlers.ts';
@@ -34,10 +37,11 @@ export function addEngineHandlers(app: FastifyInstance, context: ApiContext): vo
     const volumes = wants('volume') ? (await readVolumes(context, true)).volumes : null;
     const list = wants('image') ? await manager(context).call('image.list', {}) : undefined;
     const [view, now] = [freshView(context), context.clock.now()];
+    const show = (task: Task) => listedContainer(view, isReadOnly(context, request) ? hideTaskValues(task) : task, now);
     return respond.json(reply, {
       LayersSize: list?.totalBytes ?? 0,
       Images: list === undefined ? null : imageDocuments(view, list),
-      Containers: wants('container') ? allContainers(view).map((task) => listedContainer(view, task, now)) : null,
+      Containers: wants('container') ? allContainers(view).map(show) : null,
       Volumes: volumes,
       BuildCache: wants('build-cache') ? [] : null,
     });
