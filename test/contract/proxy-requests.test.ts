@@ -39,6 +39,31 @@ async function startRecording() {
   return { rig, folder, start, listPaths, readAll, awaitStored, store, overrunRing, find };
 }
 
+test('a request belongs to the service that had its route, also on a shared or a moved host', async () => {
+  const { rig, store, find } = await startRecording();
+  const [bank, idle] = [
+    { serviceId: 'bank', path: '/bank' },
+    { serviceId: 'idle', path: '/idle' },
+  ];
+  await rig.apply([rig.site('a.test', {}, bank, idle)], { web: [1], bank: [2] });
+  for (const path of ['/before', '/bank/account', '/%62ank/spelt', '/bank/../refused', '/idle/down'])
+    await rig.ask(`https://a.test${path}`);
+  await rig.ask('http://a.test/bank/redirected');
+  await rig.apply([rig.site('a.test', { serviceId: 'bank' })], { bank: [2] });
+  await store('/after');
+  const expectOwners = async () => {
+    const findOf = async (serviceId: string) => (await find({ serviceIds: [serviceId] })).sort();
+    expect(await findOf('web')).toEqual(['/before']);
+    expect(await findOf('bank')).toEqual(['/%62ank/spelt', '/after', '/bank/account', '/bank/redirected']);
+    expect(await findOf('idle')).toEqual(['/idle/down']);
+    expect(await find()).toContain('/bank/../refused');
+  };
+  await expectOwners();
+  // Without HAProxy, only the files answer.
+  await rig.apply([]);
+  await expectOwners();
+});
+
 test('each request is found once, after a new daemon, damaged lines and a new HAProxy', async () => {
   const { rig, start, listPaths, readAll, store, find } = await startRecording();
   await rig.ask('https://a.test/first;session=secret?token=secret', { headers: { cookie: 'secret' } });

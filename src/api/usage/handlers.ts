@@ -39,7 +39,8 @@ export function addUsageHandlers(app: FastifyInstance, context: ApiContext): voi
 
   app.get('/tscluster/usage', async (request, reply) => {
     const view = freshView(context);
-    const { nodes, query } = selection(view, request);
+    const isLimited = context.limited !== undefined;
+    const { nodes, query } = selection(view, request, isLimited);
     if (requests >= requestsMax)
       throw new ClusterError('exhausted', `${requestsMax} requests for usage wait at this manager: try again later`);
     const answers = new Map<string, NodeUsage>();
@@ -56,23 +57,32 @@ export function addUsageHandlers(app: FastifyInstance, context: ApiContext): voi
     requests -= 1;
     const at = context.clock.now();
     const history = historyOf([...answers.values()], at);
-    return context.respond.json(reply, { ...current(view, answers), unreported, at, history } satisfies ClusterUsage);
+    const usage: ClusterUsage = { ...current(view, answers), unreported, at, history };
+    // A host's figures include the tasks of other stacks.
+    return context.respond.json(reply, isLimited ? { ...usage, nodes: {}, isLimited } : usage);
   });
 }
 
 /**
  * Chooses the nodes to ask, and builds their query. For a service, the nodes of its ended tasks are
- * asked too, because they have a part of its history.
+ * asked too, because they have a part of its history. A limited access asks only the nodes of its
+ * tasks, and never for the history of a whole host.
  */
-function selection(view: ClusterView, request: FastifyRequest): { nodes: readonly Node[]; query: UsageQuery } {
+function selection(
+  view: ClusterView,
+  request: FastifyRequest,
+  isLimited: boolean,
+): { nodes: readonly Node[]; query: UsageQuery } {
   const named = <T extends 'service' | 'task' | 'node'>(table: T) =>
     param(request, table) === '' ? undefined : lookup(view, table, param(request, table));
   const [service, task, node] = [named('service'), named('task'), named('node')];
   const tasks = task === undefined ? service && [...view.tasksOfService(service.id)] : [task];
-  const nodeIds = tasks && new Set(tasks.map(({ nodeId }) => nodeId));
+  const asked = tasks ?? (isLimited ? [...view.list('task')] : undefined);
+  const nodeIds = asked && new Set(asked.map(({ nodeId }) => nodeId));
+  const history = flag(request, 'history') && (tasks !== undefined || !isLimited);
   return {
     nodes: (node === undefined ? [...view.list('node')] : [node]).filter(({ id }) => nodeIds?.has(id) ?? true),
-    query: { ...defined({ serviceId: service?.id, taskId: task?.id }), history: flag(request, 'history') },
+    query: { ...defined({ serviceId: service?.id, taskId: task?.id }), history },
   };
 }
 

@@ -10,6 +10,7 @@ import { cpuLimitOf } from '../../model/schedules/autoscale.ts';
 import { binarySize, optionalPercent, percent } from '../../presentation/figures.ts';
 import { sortedByName } from '../../presentation/select.ts';
 import type { Context } from '../context.ts';
+import { CliError } from '../failure.ts';
 import { refresher } from '../output/refresh.ts';
 import { type Column, type ListOptions, printList } from '../output/table.ts';
 import { nodeName } from '../output/tasks.ts';
@@ -39,6 +40,8 @@ export async function showSums(ctx: Context, names: readonly string[], options: 
   for (;;) {
     const found = await (options.kind === 'nodes' ? nodes(client, names) : services(client, names));
     const usage = await client.usage();
+    if (usage.isLimited && options.kind === 'nodes')
+      throw new CliError('Error: this access is limited to stacks, and sees no usage of hosts: use --service');
     const rows = sortedByName(found).map((row) => ({ ...row, rates: usage[options.kind][row.id] }));
     const warnings = Object.values(usage.unreported).map((why) => `Warning: usage is missing: ${printable(why)}\n`);
     refresh((to) => {

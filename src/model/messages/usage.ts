@@ -58,6 +58,8 @@ export interface ClusterUsage {
   readonly services: Readonly<Record<string, UsageRates>>;
   /** See `NodeUsage.host`. */
   readonly nodes: Readonly<Record<string, UsageRates>>;
+  /** The caller's access is limited to stacks, so `nodes` and the history of hosts are empty. */
+  readonly isLimited?: true;
   /** The nodes that did not answer, with the reason. The sums lack their tasks. */
   readonly unreported: Readonly<Record<string, string>>;
   /** When the manager answered, by the clock of `history`. */

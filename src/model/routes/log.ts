@@ -15,6 +15,11 @@ export interface LoggedRequest {
   readonly host: string;
   readonly method: string;
   readonly path: string;
+  /**
+   * The service whose route got the request. Absent: no route got it, or a proxy of 0.9.0 or
+   * earlier has logged it.
+   */
+  readonly serviceId?: string;
   readonly taskId?: string;
   /** Why the proxy answered in place of the task, or why the answer is incomplete. */
   readonly reason?: string;
@@ -23,6 +28,8 @@ export interface LoggedRequest {
 export interface RouteLogQuery {
   /** The host, written as in a route. */
   readonly host?: string;
+  /** Only requests that a route of one of these services got. */
+  readonly serviceIds?: readonly string[];
   /** `502` or `5xx`. */
   readonly status?: string;
   /** Only requests that began at or after this time, in ms since the epoch. */
@@ -68,9 +75,15 @@ export function getReadLimitMs(query: RouteLogQuery): number {
   return isSearch(query) ? 20_000 : 1_500;
 }
 
+/** Tells whether the query admits the requests to this service. */
+export function admitsService({ serviceIds }: RouteLogQuery, serviceId: string | undefined): boolean {
+  return serviceIds === undefined || (serviceId !== undefined && serviceIds.includes(serviceId));
+}
+
 export function matchesQuery(request: LoggedRequest, query: RouteLogQuery): boolean {
   const { host, status = '', since = 0, until = Infinity, slowerThanMs = -1 } = query;
   if (request.at < since || request.at >= until || request.durationMs <= slowerThanMs) return false;
+  if (!admitsService(query, request.serviceId)) return false;
   // A WebSocket lasts for as long as it is open, which does not make it slow.
   if (slowerThanMs >= 0 && request.status === 101 && status === '') return false;
   const isOfHost = [undefined, request.host, request.host.replace(/^[^.]+/, '*')].includes(host);

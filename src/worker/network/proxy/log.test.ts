@@ -19,3 +19,16 @@ test.each([
 ])('a request begins after the idle time of its connection: %s', (time, at) => {
   expect(logOf(`1.1 first ${time} 5 200 -- t1:80 192.0.2.1 a.test GET /`, {}).requests).toMatchObject([{ at }]);
 });
+
+test.each([
+  ['t1:80/web', { taskId: 't1', serviceId: 'web' }],
+  ['<NOSRV>/web', { serviceId: 'web' }],
+  ['<NOSRV>/-', {}],
+  ['t1:80', { taskId: 't1' }],
+])('the target %s is %j, and only a named service finds its request', (target, expected) => {
+  const line = `1.1 last 1000 5 200 -- ${target} 192.0.2.1 a.test GET /web`;
+  const [{ taskId, serviceId }] = logOf(line, {}).requests;
+  expect({ taskId, serviceId }).toEqual(expected);
+  expect(logOf(line, { serviceIds: ['web', '-', ''] }).requests).toHaveLength(serviceId ? 1 : 0);
+  expect(logOf(line, { serviceIds: [] }).requests).toEqual([]);
+});

@@ -3,6 +3,7 @@ import { open } from 'node:fs/promises';
 import { deadline } from '../../../lib/clock.ts';
 import { ClusterError } from '../../../lib/errors.ts';
 import {
+  admitsService,
   getReadLimitMs,
   type LoggedRequest,
   loggedRequestsMax,
@@ -154,6 +155,7 @@ function selectRequests(texts: readonly string[], query: RouteLogQuery): readonl
     // Skip later requests without parsing, since each further page passes over them again.
     if (Number(/^\{"at":(\d+)/.exec(text)?.[1]) >= (query.until ?? Infinity)) return [];
     if (!words.every((word) => text.includes(word))) return [];
+    if (query.serviceIds && !admitsService(query, /"serviceId":"([^"]*)/.exec(text)?.[1])) return [];
     try {
       const request = JSON.parse(text) as NumberedRequest;
       return matchesQuery(request, query) ? checkLoggedRequest(request) : [];
