@@ -88,6 +88,7 @@ withDocker("a signal with read-only access does not end another client's attach"
   const ticks = ['busybox', 'sh', '-c', 'while sleep 0.1; do echo tick; done'];
   await manager.ok(['service', 'create', '-d', '--name', 'ticks', ...ticks]);
   await until('its task', async () => (await running(manager, 'ticks'))[0]);
+  expect((await docker('guest', 'ps', '--no-trunc', '--format', '{{.Command}}')).stdout).toBe('"sh (hidden)"\n');
   const attach = spawn('docker', ['--context', 'owner', 'attach', '--no-stdin', 'ticks.1'], { env: env() });
   const ended = once(attach, 'exit');
   const next = () => Promise.race([once(attach.stdout, 'data').then(String), ended]);
@@ -100,7 +101,7 @@ withDocker("a signal with read-only access does not end another client's attach"
 });
 
 withDocker("Docker's client deploys, reads and removes only the stack of a limited access", async () => {
-  await give('ci', '--stack', 'shop');
+  await give('ci', '--stack', 'shop', '--allow', 'domain=shop.test');
   const file = join(home, 'compose.yaml');
   const deploy = async (more = {}) => {
     const app = { image: 'busybox', command: 'tail -f /run/secrets/key', init: true, secrets: ['key'], ...more };
@@ -120,6 +121,17 @@ withDocker("Docker's client deploys, reads and removes only the stack of a limit
   expect((await ask('image inspect busybox')).stderr).toContain('No such image');
   expect((await ask('exec shop_app.1 cat /run/secrets/key')).stdout).toBe('a-key\n');
   expect((await ask('service logs --raw shop_app')).stdout).toBe('a-key\n');
+  expect((await ask('stats --no-stream --format {{.PIDs}} shop_app.1')).stdout).toMatch(/^[1-9]\d*\n$/);
+  await manager.ok(['service', 'update', '-d', '--route-add', 'shop.test/other:80,tls=off', 'other']);
+  await manager.ok(['service', 'update', '-d', '--route-add', 'shop.test:80,tls=off', 'shop_app']);
+  const requests = await until('its request is logged', async () => {
+    for (const path of ['other/page', 'cart'])
+      await manager.run('curl', ['-s', '--noproxy', '*', '-H', 'Host: shop.test', `http://${manager.address}/${path}`]);
+    if (!(await manager.ok(['route', 'logs'])).includes('shop.test/other/page')) return undefined;
+    const { stdout } = await runCommand(['--context', 'ci', 'route', 'logs'], { env: env() });
+    return stdout || undefined;
+  });
+  expect(requests).toMatch(/^(.* shop.test\/cart .*\n)+$/);
   for (const line of ['inspect other', 'service rm other', 'swarm join-token worker'])
     expect((await ask(line)).code).toBe(1);
   expect(await ask('stack rm shop')).toMatchObject({ code: 0 });
