@@ -66,6 +66,13 @@ function isIdle({ file, before, ending, step }: Deploy, key: string): boolean {
   return key === 'cron' || isOff || before[key]?.isStopped === true || file[key].replicas === 0;
 }
 
+/** Whether the service had no task, and may end: its first task then counts as a one-time command. */
+function hasRunOnce({ list, ending, step, before, file }: Deploy, key: string): boolean {
+  const { events } = ending.outcomes[step];
+  const hasCompleted = events.some((one) => one.does === 'completes' && one.image === file[key].image);
+  return before[key]?.replicas === 0 && ['no', 'on-failure'].includes(list.services[key].restart) && hasCompleted;
+}
+
 /** Lists the services that serve nothing or something else than the deploy's image, though they are on. */
 function listBehind({ file }: Deploy, outcome: Outcome): string[] {
   const on = Object.keys(outcome.serving).filter((key) => !['stopped', 'zero'].includes(outcome.serving[key]));
@@ -108,7 +115,9 @@ function checkRunning(deploy: Deploy): Complaint[] {
     const actions = list.steps.slice(step + 1, at + 1).flatMap((one) => one.actions);
     const mayBeDown = actions.some(({ does }) => does === 'refuse');
     return listBehind(deploy, outcome)
-      .filter((key) => !isIdle(deploy, key) && !(mayBeDown && outcome.serving[key] === down))
+      .filter(
+        (key) => !isIdle(deploy, key) && !((mayBeDown || hasRunOnce(deploy, key)) && outcome.serving[key] === down),
+      )
       .map((key) => [at, `counts as worked, but ${key} is ${outcome.serving[key]}`]);
   });
 }
@@ -126,8 +135,10 @@ function checkLateStarts(deploy: Deploy): Complaint[] {
   // The deploy has written such a service before it failed, unless that had to wait for the migration.
   // A deploy to stopped services, the migration among them, takes effect at their start.
   const isPrepared = hasDone('completes', 'migrate') || deploy.before.migrate.isStopped === true;
+  // A new service is written at once, and its first task waits for a site that is stopped.
+  const isKeptBack = isDenied || deploy.before.web.isStopped === true;
   const mayBeWritten = (key: string) =>
-    (isIdle(deploy, key) || (isDenied && key === 'added')) &&
+    (isIdle(deploy, key) || (isKeptBack && key === 'added')) &&
     (findDependency(list, key, 'migrate') !== 'required' || isPrepared);
   const again = listCommands(ending).filter(({ beganAt }) => beganAt > deploy.beganAt);
   return Object.entries(file).flatMap(([key, { image }]) => {
