@@ -26,7 +26,7 @@ export function define(command: Command, ctx: Context): void {
     )
     .option(
       '--read-only',
-      'Allow no changes, and hide secrets, keys, join tokens and the values of variables; configs, logs and commands stay visible',
+      'Allow no changes, and hide secrets, keys, join tokens, the values of variables and the arguments of commands; configs and logs stay visible',
     )
     .option('--stack <name>', 'Limit it to this stack, or to those that match ("pr-*")', collect)
     .action((name: string, options: Options) => createAccess(ctx, name, options));
