@@ -43,7 +43,10 @@ async function serveRepository(hosts: Hosts): Promise<string> {
 }
 
 /** Forms the guide's cluster of three managers, or of the only host. Pebble is its CA and DNS. */
-export async function setUpTutorial(hosts: Hosts): Promise<{ guide: Guide; laptop: Laptop }> {
+export async function setUpTutorial(
+  hosts: Hosts,
+  sites = ['shop', 'www.shop', 'staging'],
+): Promise<{ guide: Guide; laptop: Laptop }> {
   await serveImages(hosts);
   const manager = hosts.host(1);
   const files = packagedFiles(await bundles());
@@ -71,7 +74,7 @@ export async function setUpTutorial(hosts: Hosts): Promise<{ guide: Guide; lapto
   await manager.ok([...beCalm, '--rebalance', 'off']);
   await manager.ok(['secret', 'create', 'eab', '-'], pebble.externalAccount);
   await manager.ok(['update', '--acme-directory', pebble.directory, '--acme-eab', 'eab']);
-  for (const name of ['shop', 'www.shop', 'staging']) await pebble.point(`${name}.example.com`, manager.address);
+  for (const name of sites) await pebble.point(`${name}.example.com`, manager.address);
   laptop.write({
     'restic.env': `RESTIC_REPOSITORY=${await serveRepository(hosts)}\nRESTIC_PASSWORD=two\n`,
     'root.pem': pebble.rootPem,

@@ -8,7 +8,7 @@ export const neededForHosts: readonly string[] = [
 ];
 export const neededForDemo: readonly string[] = [...neededForHosts, 'haproxy', 'buildah'];
 
-const tutorials = 'e2e/{docs,week,month}';
+const tutorials = 'e2e/{docs,week,month,sites}';
 /** By program, the files below `test` that cannot run without it. Single tests ask `lacks` instead. */
 const filesByProgram: Readonly<Record<string, readonly string[]>> = {
   'linux.uml': ['contract/{cgroups-v2,nfs}'],

@@ -21,6 +21,7 @@ export const e2eOutsideCi = [
   'week',
   'month',
   'moving',
+  'sites',
   'ci',
   'demo',
   'dashboard-screens',

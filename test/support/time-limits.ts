@@ -36,7 +36,7 @@ export const slowFiles: readonly SlowFiles[] = [
     minutesInAll: 30,
   },
   // One test follows a whole page of the manual, or a long story.
-  { names: ['test/e2e/{ci,docs,first-steps,month,moving,partial-failures,week}'], minutes: 15, minutesInAll: 30 },
+  { names: ['test/e2e/{ci,docs,first-steps,month,moving,partial-failures,sites,week}'], minutes: 15, minutesInAll: 30 },
   // One test waits out several of the product's own delays, or restores several hosts.
   {
     names: ['test/e2e/{backups,data-path,kept-volumes,planned-stops,schedules,ssh,unfit}'],
