@@ -60,7 +60,7 @@ async function removeStack(ctx: Context, stack: string, { detach, timeout, volum
   const wait = { see: `tscluster stack ps ${stack}`, limit: timeLimit(ctx, timeout ?? 600e9 + graceMs * 1e6) };
   const namespace = volumes ? spellForImage(stack) : undefined;
   if (removals.length === 0) {
-    // A plain `stack rm` may have left only images. A mistyped `Shop` must not find those of `shop`.
+    // A plain `stack rm` leaves images. A mistyped `Shop` must not find those of `shop`.
     if (namespace === stack && (await removeImages(ctx, stack, { ...wait, pollMs }))) return;
     ctx.stderr.write(`${describeNotFound(stack, `Nothing found in stack: ${stack}`)}\n`);
     ctx.fail(1);

@@ -134,7 +134,7 @@ export type RemovedImage = readonly ({ readonly Untagged: string } | { readonly 
 
 /** The answer to `DELETE /tscluster/stacks/NAME/images`. */
 export interface RemovedStackImages {
-  /** The names that the managers no longer have, or `REPOSITORY@DIGEST` for an image without one. */
+  /** The names that the managers no longer have. An image without one is `REPOSITORY@DIGEST`. */
   readonly Removed: readonly string[];
   /** One warning for each pushed image that stays. */
   readonly Warnings: readonly string[];
