@@ -2,7 +2,7 @@
 
 import { printable } from '../../lib/text.ts';
 import type { ApiService } from '../../model/messages/api-types.ts';
-import { keepingPin, tagOf, withImage } from '../../model/releases/image-pin.ts';
+import { digestIn, keepingPin, tagOf, withImage } from '../../model/releases/image-pin.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { StackFile } from '../file/document.ts';
 import { PathError } from '../file/location.ts';
@@ -45,7 +45,9 @@ export function pinAsBefore(planned: ServiceSpec, present: readonly ApiService[]
   const spec = withImage(planned, written);
   const running = present.find(({ Spec }) => Spec.Name === spec.Name)?.Spec;
   if (running === undefined) return pinAsInStack(spec, present);
-  return running.Labels[imageLabel] === written ? keepingPin(spec, running) : undefined;
+  // `wiki` and `wiki:latest` are the same line.
+  const last = running.Labels[imageLabel] ?? '';
+  return digestIn(last) === undefined && tagOf(last) === tagOf(written) ? keepingPin(spec, running) : undefined;
 }
 
 /**

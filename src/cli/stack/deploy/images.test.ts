@@ -118,6 +118,11 @@ describe('a moved tag of another program', () => {
     expect([...api.node.store.view.list('service')]).toEqual(before);
   });
 
+  test('stops a deploy that only spells the tag otherwise', async () => {
+    const { run } = await deployAndMove(app);
+    expect(await run(deploy, { image: 'x:latest' })).toMatchObject({ code: 1, stderr: expect.stringMatching(refusal) });
+  });
+
   test.each([
     [{ image: 'x:v3' }, {}, 'x:v3@b'],
     [{ volumes: [] }, {}, 'x:latest@b'],
