@@ -84,14 +84,14 @@ describe('backups rm', () => {
 
   test('refuses a volume that a service names, a node has, or a template may mean', async () => {
     const scene = await withBackups();
-    await expectRefusal(scene, 'backups rm -f files', 'service shop names it');
+    await expectRefusal(scene, 'backups rm -f files', 'it is named by shop');
     await scene.sh('service rm shop');
     await scene.world.pass(20_000);
     await expectRefusal(scene, 'backups rm -f files', /on node a2.*volume rm files/);
     scene.world.files.giveUp('files', { text: '' });
     await scene.sh('volume rm files');
     await scene.create('slots', '--replicas 0 --mount source=fil{{.Task.Slot}},target=/d app');
-    await expectRefusal(scene, 'backups rm -f files', 'service slots names it');
+    await expectRefusal(scene, 'backups rm -f files', 'it is named by slots');
     await scene.sh('service rm slots');
     scene.host('a3').volumes.disk.import('files', 'without a claim');
     await expectRefusal(scene, 'backups rm -f files', 'on node a3');

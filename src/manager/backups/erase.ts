@@ -62,7 +62,7 @@ function refuseRecorded(view: ClusterView, volume: string): void {
   if (services.length > 0)
     throw makeRefusal(
       volume,
-      `service ${listed(services)} names it: remove the service or its mount, and then the volume`,
+      `it is named by ${listed(services)}: remove each service or its mount, and then the volume`,
     );
   refuseDuring(listOperations(view, volume));
   const record = describeRecord(view, volume);

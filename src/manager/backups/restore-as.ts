@@ -72,7 +72,7 @@ export async function restoreAs(
 /** Refuses a name that the store knows. Errors: `conflict`. */
 function refuseTaken(view: ClusterView, name: string): void {
   const services = listNamingServices(view, name).map(({ spec }) => spec.Name);
-  const why = services.length > 0 ? `service ${listed(services)} names it` : describeRecord(view, name);
+  const why = services.length > 0 ? `it is named by ${listed(services)}` : describeRecord(view, name);
   if (why !== undefined) throw makeTakenError(name, why);
   refuseDuring(listOperations(view, name));
 }
