@@ -8,7 +8,7 @@ import { Build } from './build.ts';
 import { compareList, describeComparison } from './compare.ts';
 import { drawList } from './draw.ts';
 
-const seeds = [1, 2, 30, 216, 267];
+const seeds = [1, 2, 30, 216, 267, 9000471];
 
 describe.skipIf(!hasPreviousCommit(lastRelease))('against the last release', () => {
   let builds: [Build, Build];

@@ -47,7 +47,9 @@ function checkCommand(command: Command, entries: ReadonlyMap<number, Entry>): st
     // It may also return to a password between the two, which a line on that secret has to say.
     const words = now.password === before[key]?.password ? 'keeps the updated content' : '';
     const isNamed = (line: string) => [`shop_${key}`, 'secret shop_pw', words].every((part) => line.includes(part));
-    const mayKeep = had.some(({ password }) => password === now.password) && text.split('\n').some(isNamed);
+    // A rotation that it has rolled back by itself counts, if another service has kept that.
+    const known = [...had, ...Object.values(before)];
+    const mayKeep = known.some(({ password }) => password === now.password) && text.split('\n').some(isNamed);
     const isRight =
       now.image === wanted.image &&
       now.settings === wanted.settings &&
