@@ -140,6 +140,7 @@ const objects: readonly Row[] = [
     { line: `${noun} update shared content`, before: 'echo $RANDOM >content' },
   ]),
   { line: loadImage, after: 'tscluster image rm new:1' },
+  { line: 'image save --output saved.tar new:1', before: `tscluster ${loadImage}`, after: 'tscluster image rm new:1' },
   { line: 'image rm new:1', before: `tscluster ${loadImage}` },
   { line: 'volume move files $(<node)', before: chooseOtherNode('one') },
   { line: 'task move --without-data --node $(<node) app1_part5.1', isDetached, before: chooseOtherNode('app1_part5') },
