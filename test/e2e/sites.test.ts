@@ -138,7 +138,7 @@ describe.skipIf(lacksPrograms)('several sites', () => {
   });
 
   test('a renamed client leaves under both its names', async () => {
-    await laptop.ok('tscluster stack rm --volumes seaside hotel');
+    expect(await laptop.ok('tscluster stack rm --volumes seaside hotel 2>&1')).not.toContain('stays');
     expect(await laptop.ok('tscluster volume ls -q && tscluster image ls --format {{.Repository}}')).not.toMatch(
       /hotel|seaside/,
     );

@@ -54,7 +54,8 @@ export function define(command: Command, ctx: Context): void {
     });
 }
 
-const partialNote = 'A partial backup stays for the sake of some volumes, and restores only those.';
+const partialNote =
+  'A partial backup has lost some volumes to retention or to "backups rm", and restores only the others.';
 
 const nextSteps =
   '"tscluster backups ls VOLUME" lists the backups of one, and "tscluster volume restore VOLUME" brings it back';

@@ -26,7 +26,7 @@ export function define(command: Command, ctx: Context): void {
     .addOption(timeoutOption('10m, plus the stop grace period'))
     .option('--volumes', 'Also remove its volumes with their files, and its unused images STACK/…, on all nodes')
     .action(async (stacks: string[], options: Options) => {
-      for (const stack of stacks) await removeStack(ctx, stack, options);
+      for (const stack of stacks) await removeStack(ctx, stack, options, stacks);
     });
 }
 
@@ -49,10 +49,15 @@ interface Removal {
   remove(): Promise<void>;
 }
 
-async function removeStack(ctx: Context, stack: string, { detach, timeout, volumes = false }: Options): Promise<void> {
+async function removeStack(
+  ctx: Context,
+  stack: string,
+  { detach, timeout, volumes = false }: Options,
+  all: readonly string[],
+): Promise<void> {
   const client = await ctx.client();
   const services = await client.services.list({ label: [`${stackLabel}=${stack}`] });
-  const { own, kept } = volumes ? await findVolumes(client, stack, services) : { own: [], kept: [] };
+  const { own, kept } = volumes ? await findVolumes(client, stack, services, all) : { own: [], kept: [] };
   const removals = [...(await find(client, stack, services)), ...own];
   const waits = volumes || detach === false;
   const graceMs = waits ? Math.max(0, ...services.map(({ Spec }) => stopGraceMs(Spec.TaskTemplate))) : 0;
@@ -130,12 +135,13 @@ async function find(client: Client, stack: string, services: readonly ApiService
 /**
  * Finds the volumes that have the stack's label, and describes the others that its services mount.
  * An import or another stack has made those other volumes, so they stay, and the next stack of this
- * name would start on their files.
+ * name would start on their files. That does not hold for those of the stacks in `leaving`.
  */
 async function findVolumes(
   client: Client,
   stack: string,
   services: readonly ApiService[],
+  leaving: readonly string[] = [],
 ): Promise<{ own: readonly Removal[]; kept: readonly string[] }> {
   const specs = services.map(({ Spec }) => Spec);
   const keptNames = services.flatMap(({ TsCluster }) => TsCluster?.KeptVolumes ?? []).map(({ Name }) => Name);
@@ -147,7 +153,10 @@ async function findVolumes(
   const lost = (all.Lost ?? []).filter(({ Name, Slots }) => services.some((one) => declaresVolume(one, Name, Slots)));
   const names = [...new Set([...(labelled.Volumes ?? []), ...lost].map(({ Name }) => Name))];
   const staying = (all.Volumes ?? []).filter(
-    (volume) => !names.includes(volume.Name) && listUsers(volume, services).length > 0,
+    (volume) =>
+      !names.includes(volume.Name) &&
+      !leaving.includes(volume.Labels?.[stackLabel] ?? '') &&
+      listUsers(volume, services).length > 0,
   );
   const sharing = await inParts(
     staying.map(({ Name }) => Name),
