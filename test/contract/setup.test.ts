@@ -212,7 +212,7 @@ describe.skipIf(lacksDebian13())('set-up', () => {
 
   test('leaves no server enabled and no policy when it is killed', async () => {
     const before = await listEnabled();
-    await sh(`publish slow 1; touch /pause; setsid /apt/install slow >/log 2>&1 &
+    await sh(`publish slow 1; rm -f /paused; touch /pause; setsid /apt/install slow >/log 2>&1 &
       until [ -e /paused ]; do sleep 0.1; done; kill -9 -$!; rm /pause`);
     await expect.poll(() => sh('dpkg --configure -a && dpkg --status slow')).toContain('ok installed');
     expect(await listEnabled()).toBe(before);
