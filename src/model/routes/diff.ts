@@ -2,7 +2,7 @@
 
 import { isKind } from '../../lib/errors.ts';
 import { hiddenValue } from '../values/hidden.ts';
-import { parseRoute, type Route, routeAddress } from './route.ts';
+import { formatRate, parseRoute, type Route, routeAddress } from './route.ts';
 
 const none = '(none)';
 
@@ -67,8 +67,14 @@ function compareKeys(before: Route, after: Route, showValues: boolean): readonly
     .map((key) => `${key}: ${formatChange(show(key, olds.get(key)), show(key, news.get(key)))}`);
 }
 
-function listKeys({ headers = {}, stripAuth, tls, ...rest }: Route): ReadonlyMap<string, string> {
-  const keys = Object.entries({ ...rest, strip_auth: stripAuth, tls: tls !== 'own' && tls });
+function listKeys({ headers = {}, stripAuth, errorPage, rate, tls, ...rest }: Route): ReadonlyMap<string, string> {
+  const keys = Object.entries({
+    ...rest,
+    strip_auth: stripAuth,
+    error_page: errorPage,
+    rate: formatRate(rate),
+    tls: tls !== 'own' && tls,
+  });
   return new Map<string, string>([
     ...keys.filter(([, value]) => value).map(([key, value]) => [key, String(value)] as const),
     ...Object.entries(headers).map(([name, value]) => [`headers.${name}`, `"${value}"`] as const),

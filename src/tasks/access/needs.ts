@@ -211,6 +211,9 @@ export function listFiles(view: ClusterView, spec: ServiceSpec): readonly FileUs
     ...routesOf(spec)
       .flatMap(({ auth, certificate }) => [auth ?? [], certificate ?? []].flat())
       .flatMap((name) => use('route-secret', 'x-routes', view.secretByName(name))),
+    ...routesOf(spec)
+      .flatMap(({ errorPage }) => errorPage ?? [])
+      .flatMap((name) => use('config', 'x-routes', view.configByName(name))),
   ];
 }
 
