@@ -19,6 +19,8 @@ export interface WebRequest {
   readonly url: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string;
+  /** Accepts any certificate of the server. */
+  readonly isUnverified?: boolean;
 }
 
 export interface WebAnswer {

@@ -3,8 +3,11 @@ import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
+import https from 'node:https';
+import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { pipeline } from 'node:stream';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { realClock } from '../../src/lib/real.ts';
 import { routeWorld } from '../../src/manager/certificates/testing/world.ts';
@@ -15,7 +18,7 @@ import { internetThrough } from '../../src/node/daemon/internet.ts';
 import { Outbound } from '../../src/worker/outbound/outbound.ts';
 import { findProgram } from '../../src/worker/system/programs.ts';
 import { startPebble } from '../support/pebble.ts';
-import { Rig } from './proxy-rig.ts';
+import { listen, pemFor, Rig } from './proxy-rig.ts';
 
 describe.skipIf(findProgram('pebble') === undefined)('with Pebble', () => {
   const loopback = '127.0.0.1';
@@ -36,15 +39,28 @@ describe.skipIf(findProgram('pebble') === undefined)('with Pebble', () => {
    * needs no port 80.
    */
   const server = createServer(({ url, headers }, response) => {
-    askProxy(new URL(url, `http://${headers.host}`).href).then(
+    const asked = new URL(url, `http://${headers.host}`);
+    if (asked.hostname !== 'cdn.test') return relay(asked.href, response);
+    // Pebble connects by itself, and the leader through a tunnel.
+    const port = asked.port && `:${cdnPort}`;
+    response.writeHead(301, { location: `https://cdn.test${port}${asked.pathname}` }).end();
+  }).on('connect', (_request, socket) => {
+    const cdn = connect(cdnPort, loopback);
+    socket.write('HTTP/1.1 200 OK\r\n\r\n');
+    pipeline(socket, cdn, socket, () => {});
+  });
+  let cdnPort: number;
+
+  function relay(url: string, response, options = {}): void {
+    askProxy(url, options).then(
       ({ status, body }) => response.writeHead(status).end(body),
       () => response.destroy(),
     );
-  });
+  }
 
-  async function askProxy(url: string) {
+  async function askProxy(url: string, options = {}) {
     await rig.apply(sitesOf(routingOf(world.view)));
-    return rig.ask(url, { ca: pebble.rootPem });
+    return rig.ask(url, { ca: pebble.rootPem, ...options });
   }
 
   async function expectServed(host: string, { chainPem }: { chainPem: string }) {
@@ -52,7 +68,8 @@ describe.skipIf(findProgram('pebble') === undefined)('with Pebble', () => {
   }
 
   function lead(onAnswer = (_request: WebRequest, _status: number) => {}, SSL_CERT_FILE = pebble.caFile) {
-    const env = { SSL_CERT_FILE, HTTP_PROXY: `http://${loopback}:${server.address().port}` };
+    const proxy = `http://${loopback}:${server.address().port}`;
+    const env = { SSL_CERT_FILE, HTTP_PROXY: proxy, HTTPS_PROXY: proxy };
     const real = internetThrough(new Outbound({ clock: realClock, env, lookup: async () => [loopback] }));
     loop = world.lead({
       ...real,
@@ -112,6 +129,19 @@ describe.skipIf(findProgram('pebble') === undefined)('with Pebble', () => {
       await expect.poll(() => [deaths, pebble.issued() - before]).toEqual([1, 1]);
     },
   );
+
+  test('a host behind a CDN that redirects to HTTPS gets its first certificate', async () => {
+    const pem = pemFor('cdn.test');
+    const askers = new Set<string>();
+    const cdn = https.createServer({ cert: pem, key: pem }, ({ url, headers }, response) => {
+      askers.add(headers['user-agent'].includes('tscluster') ? 'leader' : 'CA');
+      relay(`https://cdn.test${url}`, response.setHeader('connection', 'close'), { rejectUnauthorized: false });
+    });
+    cdnPort = await listen(cdn);
+    lead();
+    await obtain('cdn.test');
+    expect([...askers]).toEqual(['leader', 'CA']);
+  });
 
   test('a wrong external account is told, and its correction tried at once', async () => {
     await world.secret('eab', `tester:${'x'.repeat(64)}`);

@@ -49,6 +49,15 @@ describe('requests', () => {
     await expect.poll(() => rig.part.answers()).toEqual({ 'early.test': { ...none, '5xx': 1 }, 'known.test': none });
   });
 
+  test("a host that awaits its certificate shows an untrusted one, unless a wildcard's covers it", async () => {
+    const rig = await Rig.up();
+    const awaiting = (host: string) => ({ ...rig.site(host), pem: undefined, thumbprint: 'p'.repeat(43) });
+    expect(await rig.apply([awaiting('a.test'), awaiting('a.x.test'), rig.site('*.x.test')])).toEqual([]);
+    await expect(rig.ask('https://a.test')).rejects.toThrow(/certificate/);
+    expect(await rig.status('https://a.test', { rejectUnauthorized: false })).toBe(200);
+    expect(await rig.status('https://a.x.test')).toBe(200);
+  });
+
   test('the longest path wins, by whole segments, and an exact host before a wildcard', async () => {
     const rig = await Rig.up();
     const routes = [{}, { path: '/api', serviceId: 'api' }, { path: '/api/v2', serviceId: 'api', strip: true }];

@@ -95,6 +95,20 @@ describe('a host that points elsewhere', () => {
     expect(await clock.until(() => served(host) !== undefined, day)).toBeLessThanOrEqual(30 * minute);
   });
 
+  test.each([
+    ['https://shop.test:443', 'port 80 redirects to HTTPS, and a server answers with status 526'],
+    ['https://shop.test:8443', 'a server answers with status 301'],
+    ['https://other.test', 'a server answers with status 301'],
+  ])('and redirects to %s is asked again only at its own URL', async (origin, reason) => {
+    const { deploy, clock, ca, problem } = await world();
+    ca.intercept = ({ url }) =>
+      url.startsWith('http:') ? answer(301, '', { location: origin + new URL(url).pathname }) : answer(526, '');
+    await deploy('web', `${host}:80`);
+    await clock.advance(minute);
+    expect(problem('web').text).toContain(`where ${reason}`);
+    expect(new Set(ca.requests.map(({ url }) => new URL(url).host))).toEqual(new Set([host]));
+  });
+
   test('only for the leader is ordered after 15 minutes', async () => {
     const { deploy, clock, ca, served } = await world();
     ca.intercept = ({ url }) => (url.startsWith('http:') ? answer(403, 'router') : undefined);

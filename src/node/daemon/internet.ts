@@ -7,8 +7,8 @@ const answerBytesMax = 1024 ** 2;
 export function internetThrough(outbound: Outbound): Internet {
   return {
     addresses: (host) => outbound.addresses(host),
-    async send({ url, headers = {}, ...request }, signal) {
-      const answer = await outbound.send({ ...request, url: new URL(url), headers, signal });
+    async send({ url, headers = {}, isUnverified = false, ...request }, signal) {
+      const answer = await outbound.send({ ...request, url: new URL(url), headers, trust: { isUnverified }, signal });
       const body = (await answer.text(answerBytesMax)).toString('utf8');
       return { status: answer.status, body, header: (name) => answer.header(name) };
     },

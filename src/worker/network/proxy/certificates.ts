@@ -1,6 +1,7 @@
 /** Gives HAProxy the sites' certificates. One that it refuses affects no other. */
 import type { NetworkState } from '../../../model/networks/network.ts';
 import type { SiteRecord } from '../../../model/routes/proxy.ts';
+import { createInternalRoot, issueSite } from '../../../pki/site.ts';
 import { pathsIn } from './config.ts';
 import { digest, wildcardOf } from './rules.ts';
 import type { ProxySocket } from './socket.ts';
@@ -21,9 +22,27 @@ export interface SiteCertificate {
 const pemCharsMax = 30_000;
 const digests = new WeakMap<SiteRecord, string>();
 
-export function certificatesOf({ sites }: NetworkState, dir: string): readonly SiteCertificate[] {
+let throwAwayPem: string | undefined;
+
+/** Returns a certificate that nobody trusts. All hosts share it for as long as the daemon runs. */
+function getThrowAway(now: number): string {
+  if (throwAwayPem !== undefined) return throwAwayPem;
+  const { chainPem, keyPem } = issueSite(createInternalRoot(now), 'no-certificate-yet.invalid', now);
+  throwAwayPem = (chainPem + keyPem).trim();
+  return throwAwayPem;
+}
+
+/**
+ * Whether a host's challenge could not be answered over HTTPS for lack of a certificate. A CDN may
+ * redirect the CA there. A wildcard's certificate will do, and the host's own would hide it.
+ */
+function needsThrowAway({ host, thumbprint }: SiteRecord, sites: NetworkState['sites']): boolean {
+  return thumbprint !== undefined && !host.startsWith('*') && sites?.get(wildcardOf(host))?.pem === undefined;
+}
+
+export function certificatesOf({ sites }: NetworkState, dir: string, now: number): readonly SiteCertificate[] {
   return [...(sites?.values() ?? [])].flatMap((site) => {
-    const { host, pem } = site;
+    const { host, pem = needsThrowAway(site, sites) ? getThrowAway(now) : undefined } = site;
     if (pem === undefined) return [];
     if (!digests.has(site)) digests.set(site, digest(`${host} ${pem}`).slice(0, 32));
     // gRPC needs HTTP/2, also on a version of HAProxy where other hosts go without.
