@@ -1,7 +1,7 @@
 /** The checks that routes share, and what the node reads of them, on a real HAProxy. */
 import http from 'node:http';
 import { expect, test, vi } from 'vitest';
-import { checkNames } from '../../src/worker/network/proxy/config.ts';
+import { checkNames } from '../../src/worker/network/proxy/layout.ts';
 import { cleanUp } from '../../src/worker/network/proxy/plan.ts';
 import { ProxySocket } from '../../src/worker/network/proxy/socket.ts';
 import { listen, Rig } from './proxy-rig.ts';

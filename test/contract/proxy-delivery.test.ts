@@ -100,6 +100,8 @@ describe.each([
         '-X GET -d x': 1,
         '-X GET': 2,
         '-I': 2,
+        '-H accept:text/html -d x': 1,
+        '-H accept:text/html': 2,
       });
       for (const before of [[], warm]) {
         for (const [at, [flags, arrivals]] of cases.entries()) {

@@ -1,6 +1,5 @@
 /** The requests of a real HAProxy, on their way into files and out again. */
 import { appendFileSync, readFileSync } from 'node:fs';
-import { Agent } from 'node:http';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { silentLog } from '../../src/lib/log.ts';
@@ -29,14 +28,9 @@ async function startRecording() {
   const awaitStored = (text: string) =>
     expect.poll(() => rig.tick().then(() => readAll().includes(text)), { interval: 500 }).toBe(true);
   const store = (path: string) => rig.ask(`https://a.test${path}`).then(() => awaitStored(`"${path}"`));
-  const overrunRing = async () => {
-    const agent = new Agent({ keepAlive: true });
-    for (let count = 0; count < 1_200; count++) await rig.ask(`http://other.test/${'x'.repeat(900)}`, { agent });
-    agent.destroy();
-  };
   const find = async (query = {}) =>
     (await rig.part.log({ since: 1, host: 'a.test', ...query })).requests.map(({ path }) => path);
-  return { rig, folder, start, listPaths, readAll, awaitStored, store, overrunRing, find };
+  return { rig, folder, start, listPaths, readAll, awaitStored, store, find };
 }
 
 test('a request belongs to the service that had its route, also on a shared or a moved host', async () => {
@@ -85,13 +79,13 @@ test('each request is found once, after a new daemon, damaged lines and a new HA
 });
 
 test('while the disk hangs the proxy serves, and an answer says where it is cut', async () => {
-  const { rig, folder, store, overrunRing, find } = await startRecording();
+  const { rig, folder, store, find } = await startRecording();
   await store('/before');
   const disk = Promise.withResolvers<void>();
   const append = folder.append.bind(folder);
   vi.spyOn(folder, 'append').mockImplementation((...args) => disk.promise.then(() => append(...args)));
   await rig.ask('https://a.test/during');
-  await overrunRing();
+  await rig.overrunRing();
   expect(await rig.part.log({})).toMatchObject({
     requests: { length: 1_000 },
     isUnfinished: true,
@@ -103,12 +97,12 @@ test('while the disk hangs the proxy serves, and an answer says where it is cut'
 });
 
 test('what the ring drops without a daemon is declared, and failures are not among it', async () => {
-  const { rig, start, store, awaitStored, overrunRing, find } = await startRecording();
+  const { rig, start, store, awaitStored, find } = await startRecording();
   await store('/before');
   await rig.part.close();
   const since = Date.now();
   for (const path of ['/lost', '/500']) await rig.ask(`https://a.test${path}`);
-  await overrunRing();
+  await rig.overrunRing();
   await start();
   await store('/after');
   await awaitStored('/500');

@@ -165,6 +165,15 @@ export class Rig {
     return JSON.parse((await this.ask(url, options)).body) as { task: number; url: string; headers: object };
   }
 
+  /** Logs more than the ring of requests holds. Each brace takes three bytes there. */
+  async overrunRing(): Promise<void> {
+    const agent = new http.Agent({ keepAlive: true });
+    const headers = { 'user-agent': '{'.repeat(200), referer: '{'.repeat(200) };
+    for (let count = 0; count < 1_600; count++)
+      await this.ask(`http://other.test/${'x'.repeat(900)}`, { agent, headers });
+    agent.destroy();
+  }
+
   async webSocket(host: string, more: https.RequestOptions = {}) {
     const options = { servername: host, ca: root.certPem, headers: { host }, ...more };
     const socket = new WebSocket(`wss://127.0.0.1:${this.ports.https}/`, options);
@@ -178,11 +187,11 @@ export class Rig {
   }
 
   /** Clients that never repeat a request, with and without keep-alive. */
-  load(url: string) {
+  load(url: string, more: https.RequestOptions = {}) {
     const outcomes = new Set<string>();
     let isRunning = true;
     const lanes = [true, true, false].map(async (keepAlive) => {
-      const options = { agent: new https.Agent({ keepAlive }), method: 'POST' };
+      const options = { agent: new https.Agent({ keepAlive }), method: 'POST', ...more };
       while (isRunning) outcomes.add(await this.status(url, options).then(String, String));
       options.agent.destroy();
     });

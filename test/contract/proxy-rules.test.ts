@@ -280,12 +280,42 @@ test('the log has each request once, without its query, and says why one failed'
   await rig.ask('https://a.test/500');
   await logs({ status: 500 });
 
-  const agent = new https.Agent({ keepAlive: true });
-  for (let count = 0; count < 1_200; count++)
-    await rig.ask(`https://other.test/${'x'.repeat(900)}`, { agent, servername: 'a.test' });
+  await rig.overrunRing();
   expect(await rig.part.log({ after, host: 'a.test' })).toMatchObject({ requests: [], hasGap: true });
   expect((await rig.part.log({ status: '5xx', host: 'a.test' })).requests).toMatchObject([
     { status: 502 },
     { status: 500 },
   ]);
+});
+
+test('the log says who asked, and has the id that the task got', async () => {
+  const rig = await Rig.up();
+  await rig.apply([rig.site('a.test'), rig.site('staff.test', { credentials: btoa('ann b:1') })]);
+  const find = async (path: string) => (await rig.part.log({})).requests.find((request) => request.path === path);
+  const userAgent = 'Bot/1 (a|b} "c" #41)';
+  const headers = { 'user-agent': userAgent, referer: 'https://b.test/reset?token=secret', accept: 'text/html' };
+  const { body } = await rig.ask('https://staff.test/one', { headers, auth: 'ann b:1' });
+  const requestId = JSON.parse(body).headers['x-request-id'];
+  expect(requestId).toMatch(/^[0-9A-F]{20,24}$/);
+  await expect
+    .poll(() => find('/one'))
+    .toMatchObject({ userAgent, referrer: 'https://b.test/reset', user: 'ann b', requestId });
+  const { bytes, taskMs, durationMs } = await find('/one');
+  expect([bytes > body.length, taskMs <= durationMs]).toEqual([true, true]);
+
+  const long = { 'user-agent': '{'.repeat(900), referer: '{'.repeat(900), 'x-request-id': 'own' };
+  const path = `/${'x'.repeat(255)}`;
+  const echoed = await rig.echo(`https://a.test${path.padEnd(5_000, 'y')}`, { headers: long });
+  expect(echoed.headers['x-request-id']).toBe('own');
+  expect(Object.keys(echoed.headers).join()).not.toContain('tscluster');
+  await expect.poll(() => find(path)).toMatchObject({ userAgent: '{'.repeat(200), requestId: 'own', serviceId: 'web' });
+});
+
+test('a process of 0.9.0, which has no maps of users and pages, serves on', async () => {
+  const rig = await Rig.up();
+  rig.install('[ "$1" = -v ] || sed -i "/users.map/d; /pages.map/d" "$3"; exec haproxy "$@"');
+  await rig.apply([rig.site('other.test')]);
+  const site = rig.site('a.test', { page: btoa('down') }, { path: '/admin', credentials: btoa('ann:1') });
+  expect(await rig.apply([site])).toEqual([]);
+  expect([await rig.status('https://a.test/'), await rig.status('https://a.test/admin')]).toEqual([200, 401]);
 });

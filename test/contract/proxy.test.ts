@@ -306,7 +306,13 @@ describe('the process', () => {
     await rig.webSocket('a.test');
     const [pid] = await rig.pids();
     expect(readFileSync(`/proc/${pid}/status`, 'utf8')).toMatch(/Uid:(\t65534){4}\n[^]*CapPrm:\t0+\n/);
-    expect(readdirSync(rig.socket.dir)).toEqual(['certificates.list', 'empty', 'haproxy.cfg', 'haproxy.sock']);
+    expect(readdirSync(rig.socket.dir)).toEqual([
+      'certificates.list',
+      'empty',
+      'haproxy.cfg',
+      'haproxy.sock',
+      'interim.lua',
+    ]);
     const upload = rig.request('https://a.test/last', { method: 'POST' });
     upload.write('.');
     await expect.poll(() => rig.seen).toContain('POST /last');

@@ -1,10 +1,11 @@
-/** The log of requests that a proxy keeps. It records no query string and no header. */
+/** The log of requests that a proxy keeps. It records no query string, cookie or password. */
 import { invalid } from '../../lib/errors.ts';
 import { quote } from '../../lib/text.ts';
 
 /** The most requests in one answer of a proxy. */
 export const loggedRequestsMax = 1_000;
 export const loggedPathCharsMax = 256;
+export const loggedHeaderCharsMax = 200;
 
 export interface LoggedRequest {
   /** When the request began, in ms since the epoch. */
@@ -23,6 +24,17 @@ export interface LoggedRequest {
   readonly taskId?: string;
   /** Why the proxy answered in place of the task, or why the answer is incomplete. */
   readonly reason?: string;
+  /** The size of the answer with its headers, before the proxy compresses it. Not from 0.9.0. */
+  readonly bytes?: number;
+  /** How long the task took to begin its answer. Absent: no task has answered. */
+  readonly taskMs?: number;
+  /** The user whom the route's `auth` has let in. */
+  readonly user?: string;
+  readonly userAgent?: string;
+  /** Without its query. */
+  readonly referrer?: string;
+  /** The `X-Request-Id` that the task got. */
+  readonly requestId?: string;
 }
 
 export interface RouteLogQuery {

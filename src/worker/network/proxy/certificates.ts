@@ -2,7 +2,7 @@
 import type { NetworkState } from '../../../model/networks/network.ts';
 import type { SiteRecord } from '../../../model/routes/proxy.ts';
 import { createInternalRoot, issueSite } from '../../../pki/site.ts';
-import { pathsIn } from './config.ts';
+import { pathsIn } from './layout.ts';
 import { digest, wildcardOf } from './rules.ts';
 import type { ProxySocket } from './socket.ts';
 

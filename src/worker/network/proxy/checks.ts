@@ -1,5 +1,5 @@
 /** Lets all servers of one task and port share a health check. Pure. */
-import { checkNames, checkOptions } from './config.ts';
+import { checkNames, checkOptions } from './layout.ts';
 import { addressOf, endpointOf } from './server-names.ts';
 
 interface PresentChecks {

@@ -39,11 +39,15 @@ export class Leftovers {
 
   /** Returns the plan with the leftovers that have to stay. */
   addTo(plan: Plan, state: NetworkState, observed: Observed): Plan {
-    const { allowed, servers } = leftoversOf(plan, state, observed);
-    this.#ends = new Map([...allowed, ...servers].map(([name]) => [name, this.#ends.get(name)]));
+    const { allowed, users, servers } = leftoversOf(plan, state, observed);
+    this.#ends = new Map([...allowed, ...users, ...servers].map(([name]) => [name, this.#ends.get(name)]));
     const keep = (rows: Plan['servers']) => [...rows].filter(([name]) => !this.#hasEnded(name, this.#now));
     return {
-      maps: { ...plan.maps, allowed: new Map([...plan.maps.allowed, ...keep(allowed)]) },
+      maps: {
+        ...plan.maps,
+        allowed: new Map([...plan.maps.allowed, ...keep(allowed)]),
+        users: new Map([...plan.maps.users, ...keep(users)]),
+      },
       servers: new Map([...plan.servers, ...keep(servers)]),
     };
   }

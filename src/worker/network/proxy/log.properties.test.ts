@@ -5,14 +5,15 @@ import { decodeNodeFrame } from '../../../rpc/codec.ts';
 import { hasDropped, logOf, parseRequest } from './log.ts';
 
 /** HAProxy cuts a line at this length. */
-const lineCharsMax = 2048;
-/** A visitor chooses the host, the method and the path, within what HAProxy and `config.ts` let through. */
+const lineCharsMax = 3072;
+/** A visitor chooses the host, the method and the path, within what HAProxy and its configuration let through. */
 const requests = fc.record({
   at: fc.integer({ min: 1e12, max: 2e12 }),
   durationMs: fc.nat(),
   status: fc.constantFrom(101, 200, 404, 503),
   client: fc.oneof(fc.ipV4(), fc.ipV6()),
   host: fc.constantFrom('a.test', '-', 'a'.repeat(254), `[${'a'.repeat(1500)}]`, `[${'a'.repeat(3000)}]`),
+  userAgent: textOf('a', ' ', '|', '}', '{', '#', '#41', ',', 'ü', '\x1b'),
   method: fc.constantFrom('GET', 'events', '1.1', 'M'.repeat(1500)),
   path: fc.oneof(
     textOf('/', 'a', '%20', '#0A', '"', '\\', '?hush', ';hush', 'p'.repeat(300)).map((rest) => `/${rest}`),
@@ -21,8 +22,10 @@ const requests = fc.record({
 });
 const lists = fc.array(requests, { minLength: 1, maxLength: 5 });
 
-function writeLine({ at, durationMs, status, client, host, method, path }, number: number): string {
-  const line = `7.${number} last ${at}+0 ${durationMs} ${status} -- t1:80 ${client} ${host} ${method} ${path}`;
+function writeLine({ at, durationMs, status, client, host, userAgent, method, path }, number: number): string {
+  const encode = (found: string) => Buffer.from(found).toString('hex').toUpperCase().replace(/../g, '#$&');
+  const details = `{5,1,-,{${userAgent.replace(/[^ -z]|#/g, encode)}|/from?hush|}}`;
+  const line = `7.${number} last ${at}+0 ${durationMs} ${status} -- t1:80 ${client} ${host} ${details} ${method} ${path}`;
   return line.slice(0, lineCharsMax);
 }
 
@@ -34,11 +37,12 @@ function expectManagerAccepts(ring: string): void {
 }
 
 holds("a visitor's words change no other field, and no query or session id is kept", requests, (request) => {
-  const { host, method, path, ...numbers } = request;
+  const { host, userAgent, method, path, ...numbers } = request;
   const read = parseRequest(writeLine(request, 1));
   expect(read).toMatchObject({ ...numbers, id: '7.1', taskId: 't1' });
   expect([host.startsWith(read.host), method.startsWith(read.method), path.startsWith(read.path)]).not.toContain(false);
   if (`${host}${method}${path}`.length < 256 && !/[?; ]/.test(path)) expect(read).toMatchObject({ host, method, path });
+  if (host.length < 256) expect(read.userAgent ?? '').toBe(userAgent);
   expect(JSON.stringify(read)).not.toContain('hush');
 });
 

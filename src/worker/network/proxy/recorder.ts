@@ -6,7 +6,7 @@ import { connect } from 'node:net';
 import { type Clock, sleep } from '../../../lib/clock.ts';
 import { requestGroups } from '../../logs/past/budget.ts';
 import type { PastFolder } from '../../logs/past/folder.ts';
-import { type LogRing, logRings, pathsIn } from './config.ts';
+import { type LogRing, logRingBytes, logRings, pathsIn } from './layout.ts';
 import { getEnd, hasDropped, parseRequest } from './log.ts';
 import { chooseGroup, disorderMs, RequestFiles } from './request-files.ts';
 import type { ProxySocket } from './socket.ts';
@@ -15,8 +15,8 @@ const groupsByRing: Readonly<Record<LogRing, readonly string[]>> = {
   failures: [requestGroups.failed],
   requests: [requestGroups.slow, requestGroups.ordinary],
 };
-/** A ring of 1 MiB that holds this much has dropped its oldest lines, or is about to. */
-const fullRingChars = 1_000_000;
+/** A ring that is filled to this share has dropped its oldest lines, or is about to. */
+const fullRingShare = 0.95;
 /** After a smaller read the reader rests, so that it does not wake for each request. */
 const gather = { chars: 16 * 1024, ms: 100 };
 /**
@@ -63,7 +63,8 @@ export class RequestRecorder {
     const recordedAt = Math.max(...Object.values(requestGroups).map((group) => this.#findLastWrite(group)));
     const readRing = async (ring: LogRing): Promise<void> => {
       const backlog = await socket.ask(`show events ${ring}`);
-      const [oldest] = backlog.length < fullRingChars ? [] : backlog.split('\n', 100).flatMap(parseRequest);
+      const isFull = backlog.length >= fullRingShare * logRingBytes[ring];
+      const [oldest] = isFull ? backlog.split('\n', 100).flatMap(parseRequest) : [];
       if (oldest !== undefined && getEnd(oldest) > recordedAt) this.#noteLoss(groupsByRing[ring], getEnd(oldest));
       await this.#copy(groupsByRing[ring], followRing(socket.dir, ring, this.#folder.clock, stop.signal));
     };
