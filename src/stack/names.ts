@@ -2,7 +2,7 @@
 import { stackLabel } from '../model/services/labels.ts';
 import type { NetworkEntry, Pairs, StackFile } from './file/document.ts';
 
-export const imageLabel = 'com.docker.stack.image';
+export { imageLabel } from '../model/services/labels.ts';
 
 export interface ConvertInput {
   readonly stack: string;

@@ -133,6 +133,7 @@ const ofJob = {
   runDeadline: '5m',
   runOverlap: 'replace',
   runTimeout: '1h',
+  openPorts: '9090',
 };
 
 test('these tests have a value for each of our labels', () => {
@@ -235,7 +236,41 @@ describe.for(clients)('$name', ({ path }) => {
     expect(listPorts()).toContain('127.0.0.1:8080:6379');
   });
 
-  withDocker('opens a port in two updates, as the warning says', async () => {
+  withDocker("closes a database's new port in a stack, and the label of its warning opens it", async () => {
+    const { deploy, deployWithDocker, docker, listPorts } = await makeCluster(path);
+    await deployWithDocker({ ports: ['5433:5432', '8080:80'] });
+    expect(listPorts()).toEqual(['127.0.0.1:5433:5432', '*:8080:80']);
+    const ports = ['5433:5432', '6390:6379', '8080:80'];
+    const said = await deployWithDocker({ ports });
+    expect(listPorts()).toEqual(['127.0.0.1:5433:5432', '127.0.0.1:6390:6379', '*:8080:80']);
+    const labelled = { ports, deploy: { labels: [/only on 127.0.0.1 .* the label (\S+)/.exec(said)[1]] } };
+    const open = ports.map((port) => `*:${port}`);
+    for (const send of [deployWithDocker, deploy])
+      expect([await send(labelled), listPorts()]).toEqual([expect.not.stringContaining('127.0.0.1'), open]);
+    await docker('service rm app_a');
+    await deployWithDocker(labelled);
+    expect(listPorts()).toEqual(open);
+  });
+
+  withDocker("leaves a database's port open if it is open already, or comes from --publish", async () => {
+    const { deployWithDocker, docker, listPorts } = await makeCluster(path);
+    await docker('service create -d --no-resolve-image --name app_a -l com.docker.stack.namespace=app -p 5433:5432 x');
+    await docker('service update -d --publish-add 6390:6379 app_a');
+    expect(await deployWithDocker({ ports: ['5433:5432', '6390:6379'] })).not.toContain('127.0.0.1');
+    expect(listPorts()).toEqual(['*:5433:5432', '*:6390:6379']);
+  });
+
+  withDocker('opens a port by adding the label, and a rollback closes it', async () => {
+    const { deploy, docker, listPorts } = await makeCluster(path);
+    const ports = ['10.0.0.1:8080:80', '127.0.0.1:8080:80'];
+    await deploy({ ports });
+    await docker('service update -d --label-add tscluster.open-ports=8080 app_a');
+    expect(listPorts()).toEqual(['*:8080:80']);
+    await docker('service rollback -d app_a');
+    expect(listPorts()).toEqual(ports);
+  });
+
+  withDocker('opens a port in two updates', async () => {
     const { deploy, docker, listPorts } = await makeCluster(path);
     await deploy({ ports: ['127.0.0.1:6390:6379'] });
     for (const flag of ['rm 6379', 'add 6390:6379']) await docker(`service update -d --publish-${flag} app_a`);

@@ -4,7 +4,7 @@ import type { DeployRecords } from '../../model/messages/service-write.ts';
 import type { SecretChange } from '../../model/releases/deploy-record.ts';
 import { routesMax } from '../../model/routes/route.ts';
 import { list, object, string, unsigned } from '../../model/rules/types.ts';
-import { type DeployStep, removedNamesMax, secretChangesMax } from '../../model/services/service.ts';
+import { type DeployStep, namedPortsMax, removedNamesMax, secretChangesMax } from '../../model/services/service.ts';
 import { fitVariables } from '../../model/services/variable-record.ts';
 import { checkName } from '../../model/values/names.ts';
 import { decodeBody } from '../body.ts';
@@ -29,6 +29,7 @@ const stepRules = object<DeployStep>(
     Commit: string,
     KeyLabels: list(string),
     WorkedPorts: list(unsigned),
+    NamedPorts: list(unsigned),
   },
   { zero: { Number: 0, Step: 0, Next: '', Removed: [] } },
 );
@@ -71,6 +72,7 @@ function readStep(request: FastifyRequest): DeployRecords {
   if (step.KeyLabels?.some((name) => name.length > keyLabelLengthMax) || (step.KeyLabels?.length ?? 0) > keyLabelsMax)
     throw invalid(`step: at most ${keyLabelsMax} labels of ${keyLabelLengthMax} characters`);
   if ((step.WorkedPorts?.length ?? 0) > routesMax) throw invalid(`step: at most ${routesMax} ports`);
+  if ((step.NamedPorts?.length ?? 0) > namedPortsMax) throw invalid(`step: at most ${namedPortsMax} named ports`);
   if (step.Commit !== undefined) checkCommit(step.Commit);
   const entry = param(request, 'entry');
   return { step, ...(entry && { entry: readCount(entry, 'deploy') }), ...readBasis(request) };

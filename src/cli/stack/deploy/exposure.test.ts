@@ -85,6 +85,7 @@ describe('a new port', () => {
     [makeFile({ ports: ['[::]:5432:5432'] }), ['*:5432:5432']],
     [makeFile({ ports: ['10.0.0.1:5432:5432'] }), ['10.0.0.1:5432:5432']],
     [makeFile({ image: 'postgres', command: 'pgweb', ports: ['8081:8081'] }), ['*:8081:8081']],
+    [makeFile({ ports: ['5433:5432'], deploy: { labels: ['tscluster.open-ports=5433'] } }), ['*:5433:5432']],
     [makeSite(''), ['*:8602:80']],
     [makeSite(',auth=staff', ['222:22', '8602:80/udp']), ['*:222:22', '*:8602:80']],
   ])('of %j is as the file says', async (file, ports) => {
@@ -105,6 +106,57 @@ describe('a new port', () => {
     await apply(makeSite(',auth=staff'));
     expect(await apply(makeSite(',auth=staff,compress=true'))).toBe('');
     expect(listPorts()).toEqual(['127.0.0.1:8602:80']);
+  });
+});
+
+describe('a port with an address', () => {
+  const publish = (...ports: string[]) => makeFile({ ports });
+  const [guarded, database] = [makeSite(',auth=staff'), { image: 'couchdb', ports: ['81:5984'] }];
+  const two = ['10.0.0.1:8080:80', '127.0.0.1:8080:80'];
+
+  test.each([
+    ['its route goes', guarded, publish('8602:80'), ['127.0.0.1:8602:80']],
+    ['its route loses auth', guarded, makeSite(''), ['127.0.0.1:8602:80']],
+    ['it is no database', makeFile(database), makeFile({ ...database, 'x-database': false }), ['127.0.0.1:81:5984']],
+    ['the file drops 127.0.0.1', publish('127.0.0.1:8080:80'), publish('8080:80'), ['127.0.0.1:8080:80']],
+    ["the file drops a database's", publish('127.0.0.1:5433:5432'), publish('5433:5432'), ['127.0.0.1:5433:5432']],
+    ['the file drops another', publish('10.0.0.1:5433:5432'), publish('5433:5432'), ['10.0.0.1:5433:5432']],
+    ['the file drops two', publish(...two), publish('8080:80'), two],
+    ['it gets another number', publish('127.0.0.1:8080:80'), publish('8081:80'), ['127.0.0.1:8081:80']],
+    ['it gets another target', publish('127.0.0.1:8080:80'), publish('8080:81'), ['127.0.0.1:8080:81']],
+    ['the cluster chooses its number', publish('127.0.0.1::80'), publish('80'), ['127.0.0.1::80']],
+  ])('keeps it when %s, and opens with the printed line', async (_, before, after, ports) => {
+    const { apply, diff, listPorts } = await makeCluster();
+    await apply(before);
+    const [, line] = /only on .* keeps its address.* write "(0\.0\.0\.0:\S+)"/.exec(await apply(after));
+    expect([listPorts(), (await diff(after)).code]).toEqual([ports, 0]);
+    expect(await apply(after, { services: { a: { ports: [line] } } })).not.toContain('only on');
+    expect(listPorts()).toEqual([line.replace('0.0.0.0', '*')]);
+  });
+
+  test.each([
+    ['its service is renamed', {}],
+    ['another service takes it', { a: { image: 'x' } }],
+  ])('keeps it when %s', async (_, others) => {
+    const { apply, listPorts } = await makeCluster();
+    await apply(publish('127.0.0.1:8080:80'));
+    expect(await apply({ services: { ...others, b: { image: 'x', ports: ['8080:80'] } } })).toContain('keeps its');
+    expect(listPorts('b')).toEqual(['127.0.0.1:8080:80']);
+  });
+
+  test('takes the one that the file names, and gives none to a port beside it', async () => {
+    const { apply, listPorts } = await makeCluster();
+    await apply(publish('127.0.0.1:8080:80'));
+    expect(await apply(publish('10.0.0.1:8080:80', '8081:80', '8080:80/udp'))).toBe('');
+    expect(listPorts().sort()).toEqual(['*:8080:80', '*:8081:80', '10.0.0.1:8080:80']);
+  });
+
+  test('loses it in a rollback to an open port', async () => {
+    const { apply, listPorts, run } = await makeCluster();
+    await apply(publish('8080:80'));
+    await apply(publish('127.0.0.1:8080:80'));
+    expect((await run('stack rollback -d --to 1 app')).code).toBe(0);
+    expect([await apply(publish('8080:80')), listPorts()]).toEqual(['', ['*:8080:80']]);
   });
 });
 
@@ -133,7 +185,6 @@ describe('an open port', () => {
   test.each([
     ['gets another number', openDatabase, makeFile({ ports: ['5433:5432'] })],
     ['now leads to a database', makeFile({ ports: ['5432:80'] }), database],
-    ['had one address', makeFile({ ports: ['10.0.0.1:5432:5432'] }), database],
     ['now bypasses auth', makeSite(''), makeSite(',auth=staff')],
     ['now bypasses a second rule', makeSite(',allow=::1', ['0.0.0.0:8602:80']), makeSite(',allow=::1,auth=staff')],
   ])('that %s is closed, and a rollback opens it', async (_, before, after) => {

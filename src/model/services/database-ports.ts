@@ -1,10 +1,10 @@
-/** Recognises a database in a stack file. Pure. */
+/** Recognises the ports of a database. Pure. */
 
-import { imageIn } from '../model/releases/image-pin.ts';
-import { ownLabels } from '../model/services/labels.ts';
-import type { ServiceSpec } from '../model/spec.ts';
-import { databaseOf, isDatabaseImage } from '../model/volumes/database-servers.ts';
-import { databases } from '../model/volumes/databases.ts';
+import { imageIn } from '../releases/image-pin.ts';
+import type { ServiceSpec } from '../spec.ts';
+import { databaseOf, isDatabaseImage } from '../volumes/database-servers.ts';
+import { databases } from '../volumes/databases.ts';
+import { ownLabels } from './labels.ts';
 
 /** Whether this port of the service's containers is a database's. */
 export function isDatabasePort(spec: ServiceSpec, target: number): boolean {
