@@ -31,6 +31,14 @@ export class ConfigsClient {
     return this.#http.json('POST', `/configs/${enc(id)}/update`, { query: { version, roll: true }, body });
   }
 
+  /**
+   * Makes an earlier version of a config the current version, if `replaces` is still current. No
+   * service changes.
+   */
+  async restore(id: string, replaces: string): Promise<void> {
+    await this.#http.json('POST', `/tscluster/configs/${enc(id)}/restore`, { query: { replaces } });
+  }
+
   async remove(id: string): Promise<void> {
     await this.#http.json('DELETE', `/configs/${enc(id)}`);
   }

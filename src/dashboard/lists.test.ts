@@ -32,6 +32,15 @@ test.each([
   expect((await lists.volumes({ volumes: { list } }, { now: 0 })).rows.map((row) => row.canMove)).toEqual(canMove);
 });
 
+test('a config is used by the service whose error page it is', async () => {
+  const Labels = { 'tscluster.routes': 'a.test:80,error_page=sorry' };
+  const client = {
+    configs: { list: async () => [{ ID: 'c', Spec: { Name: 'sorry' } }] },
+    services: { list: async () => [{ ID: 's', Spec: { Name: 'web', Labels, TaskTemplate: { ContainerSpec: {} } } }] },
+  };
+  expect((await lists.configs(client, { now: 0 })).rows).toMatchObject([{ cells: { 'Used by': { text: 'web' } } }]);
+});
+
 test('the warning of a failed move goes with the next move of its volume', () => {
   const move = (name: string, Phase: string) => ({ Volumes: [name], Phase, Message: `${name} ${Phase}` });
   expect(describeMoves([move('a', 'failed'), move('b', 'failed'), move('a', 'done'), move('c', 'copying')])).toEqual([

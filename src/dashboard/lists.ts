@@ -175,10 +175,10 @@ async function files(client: Client, kind: 'secrets' | 'configs'): Promise<Listi
   const idOf = new Map<string | undefined, string>(all.map(({ ID, Spec }) => [Spec.Name, ID]));
   const usersOf = indexUsers(services, (spec) => {
     const { Secrets = [], Configs = [] } = spec.TaskTemplate.ContainerSpec;
-    if (kind === 'configs') return Configs.map(({ ConfigID }) => ConfigID);
-    // A route names its secrets, and has no ids for them.
-    const named = routesOf(spec).flatMap(({ auth, certificate }) => [auth, certificate]);
-    return [...Secrets.map(({ SecretID }) => SecretID), ...named.flatMap((name) => idOf.get(name) ?? [])];
+    const ids = kind === 'configs' ? Configs.map(({ ConfigID }) => ConfigID) : Secrets.map(({ SecretID }) => SecretID);
+    // A route names its secrets and its error page, and has no ids for them.
+    const named = routesOf(spec).flatMap((one) => (kind === 'configs' ? one.errorPage : [one.auth, one.certificate]));
+    return [...ids, ...named.flatMap((name) => idOf.get(name) ?? [])];
   });
   const rows = all.map(({ ID, Spec: { Name }, CreatedAt, UpdatedAt }) => {
     const users = usersOf(ID);

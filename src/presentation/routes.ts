@@ -1,5 +1,6 @@
 /** A route's facts in words. Pure. */
 import type { ApiRoute } from '../model/messages/routes.ts';
+import { formatRate } from '../model/routes/route.ts';
 
 export function certificateText({ TLS, Certificate, Pending, Problem }: ApiRoute, now: number): string {
   if (Certificate === undefined) return TLS === 'off' ? '' : Pending && Problem === undefined ? 'pending' : 'none';
@@ -22,8 +23,9 @@ export function routeWarnings(routes: readonly ApiRoute[]): readonly string[] {
   return [...new Set(routes.flatMap(({ Problem }) => Problem ?? []))];
 }
 
-export function describeAccess({ Protections }: ApiRoute): string {
-  return Protections.join(', ') || 'open';
+export function describeAccess({ Protections, Rate }: ApiRoute): string {
+  const access = Protections.join(', ') || 'open';
+  return Rate === undefined ? access : `${access}, ${formatRate(Rate)}`;
 }
 
 export function targetText({ Port, Redirect }: ApiRoute): string {

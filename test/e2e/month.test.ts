@@ -89,17 +89,20 @@ describe.skipIf(lacksPrograms)('the first month', () => {
     await laptop.ok('tscluster update --notify ""');
   });
 
-  test('a maintenance page comes and goes, and restarts no task of the site', async () => {
+  test('a page is added without a restart, and shows while the site is stopped', async () => {
     const listSiteTasks = () => Promise.all(['shop_web', 'shop_api'].map(listTasks));
     const getStatuses = () =>
       Promise.all(['shop.example.com', 'shop.example.com/api', 'www.shop.example.com'].map(getStatus));
     const before = await listSiteTasks();
+    laptop.write({ 'page.yaml': blocksIn('docs/maintenance-page.md', 'Add the page')[0].text });
+    await laptop.ok('tscluster stack deploy -c compose.yaml -c page.yaml shop');
+    expect(await listSiteTasks()).toEqual(before);
     await follow('maintenance-page', 'Close the site');
     expect(await getStatuses()).toEqual(['503', '503', '308']);
     expect(await laptop.ok('curl -sS -d x https://shop.example.com/api/orders/0')).toContain('back soon');
     await follow('maintenance-page', 'Open it again');
-    expect([await getStatuses(), await listSiteTasks()]).toEqual([['200', '200', '308'], before]);
-    expect(await laptop.ok('tscluster config ls --quiet')).toBe('');
+    expect(await getStatuses()).toEqual(['200', '200', '308']);
+    await laptop.ok('rm page.yaml && tscluster stack deploy shop && tscluster config rm shop_sorry');
   });
 
   test('staging has its own secrets and data, and a password on each route', async () => {

@@ -131,7 +131,7 @@ test('a release on another port, a failed one and a rollback cost no request, on
 
 test('a route to a port on which no task listens is pointed out', async () => {
   await ok('service update -d --route-add wrong.test:81,tls=internal web');
-  await expect.poll(() => askRoute(manager.address, 'wrong.test')).toMatch(/^503 No task/);
+  await expect.poll(() => askRoute(manager.address, 'wrong.test')).toMatch(/^503 .*This site is unavailable/);
   await expect
     .poll(async () => (await manager.cli(['route', 'ls'])).stderr)
     .toContain(
@@ -173,6 +173,57 @@ test('allow keeps other clients out, and route logs -f shows each request once',
     await expect.poll(() => log).toContain(line);
   }
   expect(log.match(/ GET /g)).toHaveLength(3);
+});
+
+/** Asks from the manager's own host, which is another client than this process. */
+async function askLocally(host: string, ...flags: string[]): Promise<string> {
+  const to = ['--noproxy', '*', '--resolve', `${host}:443:127.0.0.1`, `https://${host}/`];
+  return (await manager.run('curl', ['-sk', '-o', '/dev/null', '-w', '%{http_code}', ...flags, ...to])).stdout;
+}
+
+test('of 200 requests at once, 100 pass a rate of 100/m, and another client is not held up', async () => {
+  await ok('service update -d --route-add rate.test:80,tls=internal,rate=100/m web');
+  await expect.poll(() => askLocally('rate.test')).toBe('200');
+  // The count begins anew with each minute of the clock.
+  await expect.poll(() => new Date().getSeconds()).toBeLessThan(40);
+  const ask = (at: number) => askRoute(manager.address, 'rate.test', false, at % 2 ? 'GET' : 'POST');
+  const answers = await Promise.all(Array.from({ length: 200 }, (_, at) => ask(at)));
+  const count = (status: string) => answers.filter((answer) => answer.startsWith(status)).length;
+  expect([count('200'), count('429'), await askLocally('rate.test')]).toEqual([100, 100, '200']);
+});
+
+test('one of three users is removed with no restart, and the others stay in', async () => {
+  const logIn = (user: string) => askLocally('staff.test', '-u', user);
+  const listProcesses = async () => [await listeners(manager), (await running(manager, 'web')).map(({ id }) => id)];
+  await manager.ok(['secret', 'create', 'staff', '-'], 'ann:1\nbob:2\ncy:3\n');
+  await ok('service update -d --route-add staff.test:80,tls=internal,auth=staff web');
+  await expect
+    .poll(() => Promise.all(['ann:1', 'bob:2', 'cy:3', 'ann:2'].map(logIn)))
+    .toEqual(['200', '200', '200', '401']);
+  const before = await listProcesses();
+  const remove = async () => {
+    await manager.ok(['secret', 'update', 'staff', '-'], 'ann:1\ncy:3\n');
+    await expect.poll(() => logIn('bob:2')).toBe('401');
+    return true;
+  };
+  const isRemoved = remove();
+  const logInOthers = async () => expect(await Promise.all(['ann:1', 'cy:3'].map(logIn))).toEqual(['200', '200']);
+  while (!(await Promise.race([isRemoved, pause(20, false)]))) await logInOthers();
+  await logInOthers();
+  expect(await listProcesses()).toEqual(before);
+});
+
+test('a stopped site shows its own page, which follows its config, and raises no alert', async () => {
+  const ask = () => askRoute(manager.address, 'closed.test');
+  await manager.ok(['config', 'create', 'sorry', '-'], '<h1>Bald\nzurück</h1>\n');
+  await ok('service create -d --name closed --route closed.test:80,tls=internal,error_page=sorry whoami');
+  await expect.poll(ask).toMatch(/^200/);
+  await ok('service stop closed');
+  expect(await ask()).toBe('503 <h1>Bald zurück</h1>');
+  await manager.ok(['config', 'update', 'sorry', '-'], '<h1>Back at noon</h1>');
+  await expect.poll(ask).toBe('503 <h1>Back at noon</h1>');
+  expect((await manager.cli(['route', 'ls'])).stderr).not.toContain('closed.test');
+  await ok('service rm closed');
 });
 
 test('the same proxy serves on while its daemon is killed and comes back', async () => {

@@ -154,6 +154,14 @@ test('a route keeps its new password', async () => {
   expect([images(), atob(run.view.secretByName('shop_login').spec.Data)]).toEqual(['v1 v1', 'user:new']);
 });
 
+test('a route gets its earlier error page back', async () => {
+  const configs = { sorry: { file: 'password' } };
+  const { run, shell, fail, images } = await withShop({ web: route({ error_page: 'sorry' }), api: {} }, { configs });
+  writeFileSync(join(shell.dir, 'password'), 'new');
+  expect(await fail({ web: 'v2', api: 'bad' })).not.toContain('Not undone');
+  expect([images(), atob(run.view.configByName('shop_sorry').spec.Data)]).toEqual(['v1 v1', 'user:old']);
+});
+
 test('a route keeps its new allow', async () => {
   const { fail, images } = await withLogin();
   const web = { image: 'v2', ...route({ auth: 'login', allow: ['10.0.0.0/8'] }) };

@@ -49,6 +49,14 @@ export function addConfigHandlers(app: FastifyInstance, context: ApiContext): vo
     return respond.json(reply, { ID: id, Services: services, ...nonEmpty({ Warnings: warnings }) });
   });
 
+  app.post('/tscluster/configs/:id/restore', async (request, reply) => {
+    await controlOf(context, request).call('config.restore', {
+      id: pathId(request),
+      replaces: param(request, 'replaces'),
+    });
+    return respond.json(reply, {});
+  });
+
   app.delete('/configs/:id', async (request, reply) => {
     await controlOf(context, request).call('config.remove', { id: pathId(request) });
     return respond.empty(reply, 204);

@@ -44,6 +44,7 @@ function columns(now: number): Column<ApiRoute>[] {
     column('Tasks', tasksText),
     column('Answers', answersText),
     column('Certificate', (route) => certificateText(route, now)),
+    column('ErrorPage', ({ ErrorPage = '' }) => ErrorPage, false),
     column('Problem', ({ Problem = '' }) => Problem, false),
   ];
 }

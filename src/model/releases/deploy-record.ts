@@ -5,7 +5,7 @@
  */
 import type { ServiceMode } from '../spec.ts';
 
-/** The ids of two versions of a secret. */
+/** The ids of two versions of a route's secret, or of the config of its error page. */
 export interface SecretChange {
   readonly Before: string;
   readonly After: string;

@@ -5,8 +5,9 @@ import type { ClusterView } from '../view.ts';
 import { type Certificate, certificateId } from './certificate.ts';
 import { devRoutePortLabel } from './proxy.ts';
 import { type Route, routeAddress, tlsOf } from './route.ts';
-import { clusterRoutes, credentialsIn, type ServiceRoute } from './routing.ts';
+import { clusterRoutes, type ServiceRoute } from './routing.ts';
 import { routeSettings } from './settings.ts';
+import { credentialsIn } from './users.ts';
 
 /**
  * Caches the served routes of each view, because a listing of services looks them up for every

@@ -6,7 +6,7 @@ import { describeServer, Rig } from './rig.ts';
 const route = (path = '') => ({ host: 'shop.test', port: 80, tls: 'off', ...(path && { path }) });
 const listOf = (rig: Rig, key: string) => listAddresses(rig.getService(key).spec);
 
-/** Follows the manual's recipe for a maintenance page, and ships release 2 when the site opens. */
+/** Gives the site's route to a service with a notice, and ships release 2 when the site opens. */
 async function closeAndOpen(): Promise<Rig> {
   const rig = await Rig.open({
     web: describeServer('web:1', { 'x-routes': [route()] }),

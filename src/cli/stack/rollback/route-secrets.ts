@@ -1,36 +1,51 @@
 /**
- * Routes follow their secrets by name, so the rollback of a service does not return their content.
+ * Routes follow their secrets and their error pages by name, so the rollback of a service does not
+ * return their content.
  */
 
 import type { Client } from '../../../client/index.ts';
 import { isKind } from '../../../lib/errors.ts';
 import type { SecretChange } from '../../../model/releases/deploy-record.ts';
 import { routesOf } from '../../../model/routes/routing.ts';
+import type { FileKind } from '../../../model/services/file-versions.ts';
 import { secretChangesMax } from '../../../model/services/service.ts';
 import type { Operation, Referenced } from '../../../stack/deploy/operations.ts';
 import { causeText } from '../../describe-error.ts';
 
 /**
- * Lists the secrets of routes whose content the deploy has changed. `secrets` are the cluster's
- * secrets after the deploy has written them.
+ * Lists the secrets and configs of routes whose content the deploy has changed. `written` has them
+ * after the deploy has written them.
  */
-export function changedRouteSecrets(
-  operations: readonly Operation[],
-  { secrets }: Referenced,
-): readonly SecretChange[] {
+export function changedRouteSecrets(operations: readonly Operation[], written: Referenced): readonly SecretChange[] {
   const specs = operations.flatMap((one) => (one.kind === 'service' ? [one.spec, one.existing?.Spec ?? one.spec] : []));
-  const names = new Set(specs.flatMap(routesOf).flatMap(({ auth, certificate }) => [auth, certificate]));
+  const routes = specs.flatMap(routesOf);
+  const names = {
+    secret: new Set(routes.flatMap(({ auth, certificate }) => [auth, certificate])),
+    config: new Set(routes.map(({ errorPage }) => errorPage)),
+  };
   const changes = operations.flatMap((one) => {
-    if (one.kind !== 'secret' || one.action !== 'changed' || !names.has(one.name)) return [];
+    if (one.kind !== 'secret' && one.kind !== 'config') return [];
+    if (one.action !== 'changed' || !names[one.kind].has(one.name)) return [];
     const Before = one.existing?.ID;
-    const After = secrets.find(({ Spec }) => Spec.Name === one.name)?.ID;
+    const After = written[`${one.kind}s`].find(({ Spec }) => Spec.Name === one.name)?.ID;
     return Before === undefined || After === undefined || Before === After ? [] : { Before, After };
   });
   return changes.slice(0, secretChangesMax);
 }
 
 export interface NamedChange extends SecretChange {
+  readonly kind: FileKind;
   readonly name: string;
+}
+
+/** Finds out to what a change belongs, since it has only ids. Errors: `not_found`. */
+async function nameChange(client: Client, change: SecretChange): Promise<NamedChange> {
+  try {
+    return { ...change, kind: 'secret', name: (await client.secrets.inspect(change.Before)).Spec.Name };
+  } catch (error) {
+    if (!isKind(error, 'not_found')) throw error;
+    return { ...change, kind: 'config', name: (await client.configs.inspect(change.Before)).Spec.Name };
+  }
 }
 
 /**
@@ -46,10 +61,10 @@ export async function restorable(
   for (const change of changes) {
     try {
       await client.checkPlan({ restoredSecrets: [change] });
-      found.push({ ...change, name: (await client.secrets.inspect(change.Before)).Spec.Name });
+      found.push(await nameChange(client, change));
     } catch (error) {
       if (!isKind(error, 'invalid') && !isKind(error, 'not_found')) throw error;
-      cannot(`a route keeps its password or certificate: ${causeText(error)}`);
+      cannot(`a route keeps its password, certificate or error page: ${causeText(error)}`);
     }
   }
   return found;
