@@ -5,11 +5,13 @@ import {
   type AnswerCounts,
   answerCounts,
   credentialsOf,
+  defaultErrorPage,
   type RouteAnswers,
   type SiteRoute,
 } from '../model/routes/proxy.ts';
 import { contains, parseBlock } from '../model/values/ip.ts';
 import { answerFor, type PageOwner } from './page.ts';
+import { Visits } from './visits.ts';
 
 /**
  * The port of routes, since only root may listen on port 80. If another program has this port, any
@@ -36,6 +38,11 @@ function chooseRoute(routes: readonly SiteRoute[], asked: string): SiteRoute | u
   return matching.toSorted((a, b) => b.path.length - a.path.length || isExact(b) - isExact(a))[0];
 }
 
+function sendErrorPage({ page }: SiteRoute, response: ServerResponse): void {
+  response.writeHead(503, { 'content-type': 'text/html; charset=utf-8', 'cache-control': 'no-store' });
+  response.end(page === undefined ? defaultErrorPage : Buffer.from(page, 'base64'));
+}
+
 export class DevProxy {
   readonly #state: () => NetworkState;
   /**
@@ -43,6 +50,8 @@ export class DevProxy {
    * anew.
    */
   readonly #counts = new WeakMap<SiteRoute, AnswerCounts>();
+  /** By route and client. */
+  readonly #visits = new WeakMap<SiteRoute, Map<string, Visits>>();
 
   constructor(state: () => NetworkState) {
     this.#state = state;
@@ -75,6 +84,13 @@ export class DevProxy {
     return this.#counts.get(route) ?? answerCounts(() => 0);
   }
 
+  #getVisits(route: SiteRoute, client: string): Visits {
+    const byClient = this.#visits.get(route) ?? new Map<string, Visits>();
+    const visits = byClient.get(client) ?? new Visits();
+    this.#visits.set(route, byClient.set(client, visits));
+    return visits;
+  }
+
   #serve(route: SiteRoute, turn: number, { request, response, pagesOf }: Exchange): void {
     const { url = '/', headers, socket } = request;
     for (const [name, value] of Object.entries(route.headers ?? {}))
@@ -87,12 +103,16 @@ export class DevProxy {
     const credentials = credentialsOf(route);
     if (route.redirect !== undefined)
       return void response.writeHead(308, { location: `http://${route.redirect}:${socket.localPort}${url}` }).end();
-    if (credentials !== undefined && headers.authorization !== `Basic ${credentials}`)
+    const visits = this.#getVisits(route, client);
+    const waitSeconds = visits.admit(Date.now(), route.rate, headers.authorization !== undefined);
+    if (waitSeconds > 0)
+      return void response.writeHead(429, { 'retry-after': String(waitSeconds) }).end('Too many requests.\n');
+    if (credentials !== undefined && !visits.logIn(credentials, headers.authorization))
       return void response.writeHead(401, { 'www-authenticate': 'Basic realm="Restricted"' }).end();
     const tasks = [...this.#state().tasks.values()].filter((task) => task.active && task.serviceId === route.serviceId);
     const pages = pagesOf(tasks.map(({ taskId }) => taskId));
     const page = pages[route.sticky ? 0 : turn % pages.length];
-    if (page === undefined) return void response.writeHead(503).end('No task of this service runs.\n');
+    if (page === undefined) return sendErrorPage(route, response);
     if (route.strip) request.url = url.slice(route.path.length).replace(/^\/*/, '/');
     answerFor(page, request, response);
   }

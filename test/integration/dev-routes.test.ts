@@ -16,9 +16,12 @@ test('tscluster dev serves routes as plain HTTP', async () => {
     return title ?? response.headers.location ?? response.statusCode;
   };
   const create = (flags: string) => node.ok(['service', 'create', '-d', ...flags.split(' '), 'nginx']);
-  await node.ok(['secret', 'create', 'staff', '-'], 'me:pw');
+  await node.ok(['secret', 'create', 'staff', '-'], 'you:other\nme:pw');
+  await node.ok(['config', 'create', 'sorry', '-'], '<h1>Sorry </h1>');
   await create('--name web --replicas 2 --route web.localhost:80 --route host=www.localhost,redirect=web.localhost');
-  await create('--name none --replicas 0 --route *.none.localhost:80');
+  await create(
+    '--name none --replicas 0 --route *.none.localhost:80 --route closed.localhost:80,error_page=sorry,rate=1/m',
+  );
   await create(
     '--name office --replicas 0 --route in.localhost:80,allow=127.0.0.1 --route out.localhost:80,allow=192.0.2.1 --route out.localhost/public:80 --route in.localhost/admin:80,allow=192.0.2.1',
   );
@@ -29,6 +32,9 @@ test('tscluster dev serves routes as plain HTTP', async () => {
   await expect.poll(async () => [await ask('web', '/apiary'), await ask('WEB')].toSorted()).toEqual(['web.1', 'web.2']);
   expect(await ask('www', '/a?b')).toBe(`http://web.localhost:${port}/a?b`);
   expect([await ask('web', '/api'), await ask('other'), await ask('a.none')]).toEqual([401, 404, 503]);
+  expect(await ask('closed')).toBe('Sorry');
+  // A new minute may begin between two requests.
+  expect([await ask('closed'), await ask('closed')]).toContain(429);
   expect([await ask('in'), await ask('out')]).toEqual([503, 403]);
   expect([await ask('web', '/API/x'), await ask('web', '/API/x', 'me:pw')]).toEqual([401, 'api.1']);
   expect([await ask('in', '/Admin'), await ask('out', '/public'), await ask('out', '/PUBLIC/')]).toEqual([
