@@ -1,6 +1,5 @@
 /** The config of a route's `error_page`. Pure. */
 
-import { isUtf8 } from 'node:buffer';
 import type { ConfigSpec } from '../spec.ts';
 import type { ClusterView } from '../view.ts';
 import { errorPageBytesMax } from './proxy.ts';
@@ -19,7 +18,8 @@ function judgePage({ Data, Templating }: ConfigSpec): Reading {
     return {
       fault: `has ${bytes.length} bytes, and an error page may have ${errorPageBytesMax}: shorten it, or load its images and styles from another host`,
     };
-  if (!isUtf8(bytes) || bytes.includes(0)) return { fault: 'must be HTML in UTF-8' };
+  const isUtf8 = Buffer.from(bytes.toString()).equals(bytes);
+  if (!isUtf8 || bytes.includes(0)) return { fault: 'must be HTML in UTF-8' };
   return { page: bytes.toString('base64') };
 }
 
