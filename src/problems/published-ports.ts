@@ -1,6 +1,6 @@
 /**
  * Published ports that lead past a service's program. This is only advice, since the program may
- * still open them, and no task waits for them. Pure.
+ * still open them, and no task waits for them. `target-verdict.ts` judges a changed one. Pure.
  */
 
 import { listed } from '../lib/listed.ts';

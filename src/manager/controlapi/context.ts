@@ -13,6 +13,7 @@ import type {
   RaftMemberInfo,
 } from '../../model/messages/control.ts';
 import type { NodeReply, NodeRequest } from '../../model/messages/node-request.ts';
+import type { PortFinding, PortQuestion } from '../../model/messages/ports.ts';
 import type { Access, Cluster, Meta, RootCa } from '../../model/objects.ts';
 import type { Store } from '../store/port.ts';
 
@@ -53,6 +54,8 @@ export interface ControlApiOptions {
    * answer.
    */
   readonly ask?: (nodeId: string, request: NodeRequest) => Promise<NodeReply | undefined>;
+  /** Asks a node whether its task accepts connections. Undefined: it cannot tell, or is silent. */
+  readonly examinePort?: (nodeId: string, question: PortQuestion) => Promise<PortFinding | undefined>;
 }
 
 export interface AccessRequest {

@@ -140,7 +140,7 @@ export interface ServiceRecord {
   readonly networks: readonly ServiceNetwork[];
   /** Ingress ports. Host-mode ports belong to tasks. */
   readonly ports: readonly IngressPort[];
-  /** The ports of its containers to which routes lead. Absent: none. */
+  /** The ports of its containers to which routes lead, and its changed targets. Absent: none. */
   readonly routedPorts?: readonly number[];
 }
 

@@ -5,11 +5,11 @@ import type { FailureReason } from '../task.ts';
 /** Sent as it is in `ServiceStatus`. Waiting commands and the history of deploys both go by it. */
 export interface StartVerdict {
   /**
-   * `route-port`: the program does not listen where a route leads. `first-start`: a database's
-   * first start was interrupted. `crash`: the program keeps ending. A later release may have more
-   * values.
+   * `route-port`: the program does not listen where a route leads. `published-port`: nor where a
+   * published port leads since a change. `first-start`: a database's first start was interrupted.
+   * `crash`: the program keeps ending. A later release may have more values.
    */
-  readonly Reason: FailureReason | 'route-port' | 'first-start' | 'crash';
+  readonly Reason: FailureReason | 'route-port' | 'published-port' | 'first-start' | 'crash';
   readonly Message: string;
   /** False: it is too early to tell. */
   readonly HasFailed: boolean;

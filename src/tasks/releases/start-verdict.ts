@@ -25,6 +25,7 @@ import { isUpToDate } from '../up-to-date.ts';
 import { listInterruptedUses } from '../volumes/interrupted-starts.ts';
 import { getChangeTime, hasWorked, listTasks, runsOnce } from './change.ts';
 import { revisedAt } from './migration.ts';
+import { judgeChangedTargets } from './target-verdict.ts';
 import { hasWorked as hasEverServed } from './trial.ts';
 
 /** How long tasks must keep failing. An image may be on its way, pushed beside the deploy. */
@@ -45,7 +46,14 @@ export function judgeStart(view: ClusterView, service: Service, now: number): St
   const verdict = judgeFirstStart(view, service) ?? judgeFailedStarts(view, service);
   // A deploy's service may need the deploy's other services, so the deploy judges its crashes.
   const crashes = service.deployed === undefined ? judgeCrashes(view, service, now) : undefined;
-  return verdict ?? (crashes?.HasFailed ? crashes : judgeRoutedPorts(view, service, now));
+  return verdict ?? (crashes?.HasFailed ? crashes : judgePorts(view, service, now));
+}
+
+/** A route's failure comes first. Its doubt comes last, since not every command waits for it. */
+function judgePorts(view: ClusterView, service: Service, now: number): StartVerdict | undefined {
+  const routed = judgeRoutedPorts(view, service, now);
+  if (routed?.HasFailed || service.changedTargets === undefined) return routed;
+  return judgeChangedTargets(view, service, now, { listenMs, otherPortMs: getOtherPortMs(service.spec) }) ?? routed;
 }
 
 /**
@@ -214,11 +222,14 @@ function findPortDeadline(
   // A new task reports its ports when it starts, unless its node cannot check them. For an older
   // task, the node's next check may still find the port of a changed route closed.
   if (!isRefused(port, running)) return revisedAt(service) + (runningSince < revisedAt(service) ? listenMs : monitorMs);
-  const slowMs = hasOwnDeadline(spec) ? ownLabels.progressDeadline.read(spec.Labels) : otherPortMs;
   const nowhereMs = isLost ? getReturnMs(spec.Labels) : listenMs;
   const place = locateListener(port, running) ?? 'nowhere';
-  const patienceMs = { 'other-port': slowMs, 'other-address': listenMs, nowhere: nowhereMs }[place];
+  const patienceMs = { 'other-port': getOtherPortMs(spec), 'other-address': listenMs, nowhere: nowhereMs }[place];
   return Math.max(revisedAt(service), runningSince) + monitorMs + patienceMs;
+}
+
+function getOtherPortMs(spec: ServiceSpec): number {
+  return hasOwnDeadline(spec) ? ownLabels.progressDeadline.read(spec.Labels) : otherPortMs;
 }
 
 function hasOwnDeadline({ Labels }: ServiceSpec): boolean {

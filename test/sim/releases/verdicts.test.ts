@@ -92,8 +92,15 @@ test.each(failures)('%s fails the entry of a detached deploy', async (_, bad, ca
 test('a route whose port is changed to a wrong one fails both, although no task is new', async () => {
   const rig = await open();
   expect(await deploy(rig, describeSite('good', 80))).toMatchObject({ code: 0, outcome: 'worked' });
+  // Nodes that can tell at the write would have it refused.
+  const showListeners = (shows: boolean) => {
+    for (const { programs } of rig.world.agents) programs.showsListeners = shows;
+  };
+  showListeners(false);
+  rig.world.clock.timer(5_000, () => showListeners(true));
   expect(await deploy(rig, describeSite('good', 8080))).toMatchObject({
     code: 1,
+    text: expect.stringContaining('listens on 0.0.0.0:80'),
     outcome: expect.stringMatching(/^failed/),
   });
 });

@@ -1,8 +1,10 @@
-/** Asks the nodes about files on behalf of a transaction, which cannot wait for them itself. */
+/** Asks the nodes about files and ports for a transaction, which cannot wait for them itself. */
 
 import { deadline } from '../../../lib/clock.ts';
 import { owns } from '../../../model/access.ts';
-import type { NodeReply, VolumeQuestion } from '../../../model/messages/node-request.ts';
+import type { NodeReply } from '../../../model/messages/node-request.ts';
+import type { PortFinding } from '../../../model/messages/ports.ts';
+import type { Task } from '../../../model/objects.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { listRemoved, type RemovedService } from '../../../model/volumes/removed.ts';
 import { limitView, readLimit, seesVolume } from '../../../tasks/access/view.ts';
@@ -15,13 +17,15 @@ export const questionsMax = 2_000;
 /** Leaves a write the time for its entry, within the ten seconds of a call between managers. */
 const answersLimitMs = 6_000;
 
-export type InquiryOptions = Pick<ControlApiOptions, 'store' | 'clock' | 'ask'>;
+export type InquiryOptions = Pick<ControlApiOptions, 'store' | 'clock' | 'ask' | 'examinePort'>;
 
 /** One round of questions. A first look notes them, and a look after `ask` has the answers. */
 export class Inquiry {
   readonly #options: InquiryOptions;
   readonly #limitedTo: string | undefined;
-  readonly #questions = new Map<string, readonly [nodeId: string, question: VolumeQuestion]>();
+  /** Each asks its node, and keeps the answer. */
+  readonly #questions = new Map<string, () => Promise<unknown>>();
+  readonly #findings = new Map<string, PortFinding | undefined>();
   readonly #replies = new Map<string, NodeReply | undefined>();
   #hasAsked = false;
 
@@ -45,19 +49,29 @@ export class Inquiry {
       seesVolume: (name) => id === undefined || seesVolume(whole, readLimit(whole, id), name),
       look: (nodeId, question) => {
         const key = JSON.stringify([nodeId, question]);
-        if (this.#questions.size < questionsMax) this.#questions.set(key, [nodeId, question]);
+        this.#note(key, async () => this.#replies.set(key, await this.#options.ask?.(nodeId, question)));
         return this.#replies.get(key);
       },
     };
   }
 
+  /** Looks whether the task accepts connections on the port. */
+  readonly examine = ({ id: taskId, nodeId }: Task, port: number): PortFinding | undefined => {
+    const key = JSON.stringify([taskId, port]);
+    const question = { taskId, ports: [port] };
+    this.#note(key, async () => this.#findings.set(key, await this.#options.examinePort?.(nodeId, question)));
+    return this.#findings.get(key);
+  };
+
+  #note(key: string, ask: () => Promise<unknown>): void {
+    if (this.#questions.size < questionsMax) this.#questions.set(key, ask);
+  }
+
   /** Errors: `exhausted`. */
   async ask(): Promise<void> {
-    const { ask, clock } = this.#options;
+    const { clock } = this.#options;
     this.#hasAsked = true;
-    const all = Promise.all(
-      Array.from(this.#questions, async ([key, question]) => this.#replies.set(key, await ask?.(...question))),
-    );
+    const all = Promise.all(Array.from(this.#questions.values(), (ask) => ask()));
     const late = new Error('late');
     await (clock ? deadline(clock, answersLimitMs, all, () => late) : all).catch((error: unknown) => {
       if (error !== late) throw error;
