@@ -19,8 +19,9 @@ export function examinePort(
     const stream = await opening;
     try {
       stream.send({ kind: 'queryPorts', tasks: [question] });
-      const { value: reply } = await deadline(clock, answerLimitMs, stream.messages().next(), silent);
-      return reply?.kind === 'ports' ? reply.findings.find(({ taskId }) => taskId === question.taskId) : undefined;
+      const answer = await deadline(clock, answerLimitMs, stream.messages().next(), silent);
+      if (answer.done === true || answer.value.kind !== 'ports') return undefined;
+      return answer.value.findings.find(({ taskId }) => taskId === question.taskId);
     } finally {
       stream.close();
     }

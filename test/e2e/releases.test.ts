@@ -15,13 +15,17 @@ const serve = (address: string) => `exec httpd -f -h /www -p ${address}:80`;
 const answer = () => askRoute(manager.address, site);
 
 /** The hosts reach no CA, so the route has an internal certificate. */
-function deploy({ port = 80, deadline = '10m' } = {}): Promise<Result> {
+function deploy({
+  port = 80,
+  deadline = '10m',
+  update = 'order: start-first, failure_action: rollback',
+} = {}): Promise<Result> {
   laptop.write({
     'shop/compose.yaml': `services:
   web:
     build: .
     x-routes: ["${site}:${port},tls=internal"]
-    deploy: { update_config: { order: start-first, failure_action: rollback } }
+    deploy: { update_config: { ${update} } }
     x-progress-deadline: ${deadline}
 `,
   });
@@ -83,8 +87,12 @@ if (isAll)
   test('a wrong port fails the deploy, is an outage without a visitor, and the printed command mends it', async () => {
     writeRelease('last', serve('0.0.0.0'));
     expect(await deploy()).toMatchObject({ code: 0 });
-    const { code, stderr } = await deploy({ port: 81, deadline: '20s' });
-    expect([code, stderr]).toEqual([1, expect.stringContaining(`https://${site} worked before this change`)]);
+    const refused = await deploy({ port: 81 });
+    expect([refused.code, refused.stderr]).toEqual([1, expect.stringContaining(`route ${site} would stop working`)]);
+    expect(await answer()).toBe('200 last');
+    writeRelease('next', serve('0.0.0.0'));
+    const { code, stderr } = await deploy({ port: 81, deadline: '20s', update: 'order: stop-first' });
+    expect([code, stderr]).toEqual([1, expect.stringContaining('port 81 is closed')]);
     await expect
       .poll(async () => (await manager.cli(['doctor'])).stdout, { interval: 3_000 })
       .toContain('port 81 is closed');
