@@ -42,7 +42,7 @@ interface PortChange {
   readonly to: number;
 }
 
-/** Returns the refusal of a change that holds at once, for tasks that listen only on the old port. */
+/** Returns the refusal of a change that holds at once, if tasks listen only on the old port. */
 export function judgePortChanges(write: PortWrite): string | undefined {
   const { view, service, examine } = write;
   if (!mayChangePorts(write)) return undefined;
