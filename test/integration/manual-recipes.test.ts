@@ -1,5 +1,7 @@
 /** The README's first deploy and the manual's recipes for releases work as printed, on `tscluster dev`. */
+import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
+import { get } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
@@ -94,6 +96,40 @@ test('production gets the image of staging without a warning, and a preview come
   expect(await run('tscluster service ls; tscluster volume ls; tscluster route ls')).not.toContain('pr-12');
   expect(await readImage('shop_web')).toBe(promoted);
   await run('tscluster stack rm shop staging');
+});
+
+test("customers' domains come and go with a generated file, and restart no task", async () => {
+  const [recipe] = blocksIn('docs/https.md', "Your customers' own domains");
+  const web = { image: 'nginx', 'x-routes': ['saas.localhost:80'], deploy: { update_config: { monitor: '10ms' } } };
+  writeFileSync(join(project, 'compose.yaml'), stringify({ services: { web } }));
+  const deploy = (...domains: string[]) => {
+    writeFileSync(join(project, 'domains.txt'), domains.map((domain) => `${domain}\n`).join(''));
+    return run(`${recipe.text.replace(/ shop$/m, ' saas')}\n`);
+  };
+  const port = /\.localhost:(\d+)\//.exec(dev.introduction)[1];
+  const ask = async (name: string) => {
+    const [response] = await once(get({ host: '127.0.0.1', port, headers: { host: `${name}.localhost` } }), 'response');
+    return response.resume().statusCode;
+  };
+  const askAll = () => Promise.all(['saas', 'ann', 'bob'].map(ask));
+  await deploy();
+  const tasks = await run('tscluster service ps -q saas_web');
+  await deploy('ann.localhost', 'bob.localhost', 'x.localhost:80"], image: "other');
+  await expect.poll(askAll).toEqual([200, 200, 200]);
+  await deploy('bob.localhost');
+  await expect.poll(askAll).toEqual([200, 404, 200]);
+  expect(await run('tscluster service ps -q saas_web')).toBe(tasks);
+  await run('tscluster stack rm saas');
+});
+
+test('only the login service of the recipe has a route', async () => {
+  const [file, commands] = blocksIn('docs/https.md', 'A login service in front of a site');
+  save(file);
+  writeFileSync(join(project, 'client-secret.txt'), 'secret\n');
+  // No simulated program listens on its port.
+  await run(commands.text.replace('stack deploy', '$& --detach'));
+  expect((await run('tscluster route ls')).match(/^http\S+ +wiki_\w+/gm)).toEqual([expect.stringMatching(/_login$/)]);
+  await run('tscluster stack rm wiki');
 });
 
 test('a canary stays on one replica until it is rolled back or promoted', async () => {
