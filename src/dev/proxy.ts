@@ -1,4 +1,5 @@
 /** Replaces HAProxy in `tscluster dev`: it serves routes as plain HTTP, with the pages of tasks. */
+
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { NetworkState } from '../model/networks/network.ts';
 import {
@@ -9,6 +10,7 @@ import {
   type RouteAnswers,
   type SiteRoute,
 } from '../model/routes/proxy.ts';
+import { splitRedirect } from '../model/routes/redirect.ts';
 import { contains, parseBlock } from '../model/values/ip.ts';
 import { answerFor, type PageOwner } from './page.ts';
 import { Visits } from './visits.ts';
@@ -41,6 +43,14 @@ function chooseRoute(routes: readonly SiteRoute[], asked: string): SiteRoute | u
 function sendErrorPage({ page }: SiteRoute, response: ServerResponse): void {
   response.writeHead(503, { 'content-type': 'text/html; charset=utf-8', 'cache-control': 'no-store' });
   response.end(page === undefined ? defaultErrorPage : Buffer.from(page, 'base64'));
+}
+
+/** Returns where the route redirects a request for `asked`, if it is a redirect. */
+function findLocation(route: SiteRoute, asked: string, port: number | undefined): string | undefined {
+  const redirect = route.location ?? route.redirect;
+  if (redirect === undefined) return undefined;
+  const { host, path, url } = splitRedirect(redirect);
+  return url ?? `http://${host}:${port}${path === undefined ? asked : path + asked.slice(route.path.length)}`;
 }
 
 export class DevProxy {
@@ -101,8 +111,9 @@ export class DevProxy {
     if (allowed?.some((block) => contains(block, client)) === false)
       return void response.writeHead(403).end('Your address may not use this route.\n');
     const credentials = credentialsOf(route);
-    if (route.redirect !== undefined)
-      return void response.writeHead(308, { location: `http://${route.redirect}:${socket.localPort}${url}` }).end();
+    const location = findLocation(route, url, socket.localPort);
+    if (location !== undefined)
+      return void response.writeHead(308, { 'cache-control': 'no-cache', ...response.getHeaders(), location }).end();
     const visits = this.#getVisits(route, client);
     const waitSeconds = visits.admit(Date.now(), route.rate, headers.authorization !== undefined);
     if (waitSeconds > 0)

@@ -30,6 +30,17 @@ test("routes become one label, with the stack's names of secrets", () => {
   ]);
 });
 
+test.each([
+  ['path: /blog, redirect: B.test/news/', 'path=/blog,redirect=b.test/news'],
+  ['path: /blog, redirect: b.test/', 'path=/blog,redirect=b.test/'],
+  ['path: /blog, redirect: /news', 'path=/blog,redirect=a.test/news'],
+  ['redirect: b.test/', 'redirect=b.test'],
+  ['redirect: "https://b.test:8443/A/?a=1&b=%2C#c"', 'redirect=https://b.test:8443/A/?a=1&b=%2C#c'],
+])('a route with "%s" has the label "%s"', (keys, label) => {
+  expect(labelOf(web(`{ host: a.test, ${keys} }`))).toBe(`host=a.test,${label}`);
+  expect(routeList.parse(`host=a.test,${label}`, '')[0].redirect).toBe(label.split('redirect=')[1]);
+});
+
 test('a later file replaces the route of the same address', () => {
   expect(labelOf(web('a.test:80', 'b.test:80'), web('{ host: a.test, port: 81, tls: off }'))).toBe(
     'b.test:80 a.test:81,tls=off',
@@ -54,6 +65,17 @@ test.each([
   ['{ host: b.test, port: 80, strp: true }', 'strp is not allowed: did you mean strip?'],
   ['{ host: b.test }', 'port or a redirect'],
   ['{ host: b.test, redirect: b.test }', 'b.test cannot redirect to b.test'],
+  ['{ host: b.test, redirect: / }', 'b.test cannot redirect to b.test'],
+  ['{ host: "*.b.test", redirect: /x }', 'cannot redirect to *.b.test/x'],
+  ['{ host: b.test, redirect: //c.test }', 'is not a path'],
+  ['{ host: b.test, redirect: "c.test/x?y" }', 'is not a URL: begin with https://'],
+  ['{ host: b.test, redirect: "javascript://c.test" }', 'is not a URL'],
+  ['{ host: b.test, redirect: "https://a:b@c.test" }', 'has a user or password'],
+  ['{ host: b.test, redirect: "https://c.test/a,tls=off" }', 'write "," in the URL as %2C'],
+  ['{ host: b.test, redirect: "https://c.test/a;b" }', 'as %3B'],
+  ['{ host: b.test, redirect: "https://c.test/a|b" }', 'as %7C'],
+  ['{ host: b.test, redirect: "https://c.test/a\\nb" }', 'as %0A'],
+  ['{ host: b.test, path: /1/2/3/4/5, redirect: c.test/x }', 'has more: give a URL'],
   ['{ host: b.test, port: 80, tls: own }', '"own"'],
   ['{ host: b.test, port: 80, auth: "" }', '"" is not the name of a secret'],
   ['{ host: b.test, port: 80, auth: }', 'auth has no value'],

@@ -20,6 +20,9 @@ test('tscluster dev serves routes as plain HTTP', async () => {
   await node.ok(['config', 'create', 'sorry', '-'], '<h1>Sorry </h1>');
   await create('--name web --replicas 2 --route web.localhost:80 --route host=www.localhost,redirect=web.localhost');
   await create(
+    '--name moved --replicas 0 --route host=web.localhost,path=/blog,redirect=/news --route host=chat.localhost,redirect=https://chat.test/join?a=1',
+  );
+  await create(
     '--name none --replicas 0 --route *.none.localhost:80 --route closed.localhost:80,error_page=sorry,rate=1/m',
   );
   await create(
@@ -31,6 +34,8 @@ test('tscluster dev serves routes as plain HTTP', async () => {
   expect(await node.ok(['service', 'logs', 'api'])).toContain('GET /x?y');
   await expect.poll(async () => [await ask('web', '/apiary'), await ask('WEB')].toSorted()).toEqual(['web.1', 'web.2']);
   expect(await ask('www', '/a?b')).toBe(`http://web.localhost:${port}/a?b`);
+  expect(await ask('web', '/blog/a?b')).toBe(`http://web.localhost:${port}/news/a?b`);
+  expect(await ask('chat', '/a?b')).toBe('https://chat.test/join?a=1');
   expect([await ask('web', '/api'), await ask('other'), await ask('a.none')]).toEqual([401, 404, 503]);
   expect(await ask('closed')).toBe('Sorry');
   // A new minute may begin between two requests.

@@ -11,6 +11,11 @@ test.each([
   ['a.test/api:80 a.test/apis:80', 'a.test/api:80,auth=pw', 'a.test/api:80,auth=pw a.test/apis:80'],
   ['a.test/api:80', 'a.test:80,auth=pw', 'a.test/api:80,auth=pw'],
   ['*.a.test:80,tls=off', 'b.a.test:80,auth=pw', '*.a.test:80,tls=off b.a.test:80,tls=off,auth=pw'],
+  [
+    'host=a.test,redirect=b.test/x',
+    'a.test/y:80,allow=192.0.2.0/24',
+    'host=a.test,redirect=b.test/x host=a.test,path=/y,redirect=b.test/x/y,allow=192.0.2.0/24',
+  ],
   ['host=a.test,redirect=b.test', 'a.test:80,auth=pw', 'host=a.test,redirect=b.test'],
   ['host=a.test,port=80', 'b.test:80,auth=pw', 'host=a.test,port=80'],
 ])('a rollback to "%s" that skips "%s" serves "%s"', (target, skipped, served) => {

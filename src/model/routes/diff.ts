@@ -31,7 +31,7 @@ export function describeRouteChanges(before = '', after = '', showValues = false
   return parts.join('; ') || formatEntries(before, after);
 }
 
-/** Hides the values of the headers in a label of routes. They are its only free text. */
+/** Hides the values of the headers in a label of routes. */
 export function hideHeaders(label: string): string {
   return label.replace(/(?<=^|[\s,])(header=[^\s,:]*:)[^\s,]+/g, `$1${hiddenValue}`);
 }

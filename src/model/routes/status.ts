@@ -3,7 +3,6 @@
 import { minuteText } from '../../lib/text.ts';
 import type { ClusterView } from '../view.ts';
 import { type Certificate, certificateId } from './certificate.ts';
-import { devRoutePortLabel } from './proxy.ts';
 import { type Route, routeAddress, tlsOf } from './route.ts';
 import { clusterRoutes, type ServiceRoute } from './routing.ts';
 import { routeSettings } from './settings.ts';
@@ -21,15 +20,6 @@ function servedAt(view: ClusterView, address: string): ServiceRoute | undefined 
     served.set(view, { version: view.version, byAddress });
   }
   return served.get(view)?.byAddress.get(address);
-}
-
-/**
- * Returns the port on which `tscluster dev` serves every route as plain HTTP, or undefined in other
- * clusters.
- */
-export function devRoutePort(view: ClusterView): number | undefined {
-  const manager = [...view.list('node')].find(({ role }) => role === 'manager');
-  return Number(manager?.description?.engine.labels?.[devRoutePortLabel]) || undefined;
 }
 
 function recordOf(view: ClusterView, { tls, host }: Route): Certificate | undefined {
