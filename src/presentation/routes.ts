@@ -28,8 +28,12 @@ export function describeAccess({ Protections, Rate }: ApiRoute): string {
   return Rate === undefined ? access : `${access}, ${formatRate(Rate)}`;
 }
 
-export function targetText({ Port, Redirect }: ApiRoute): string {
-  return Redirect ?? `:${Port}`;
+export function targetText({ Port, Redirect, RedirectWaits }: ApiRoute): string {
+  return RedirectWaits ? `${Redirect} (waits)` : (Redirect ?? `:${Port}`);
+}
+
+export function describeWaitingRedirect({ URL, Redirect }: ApiRoute): string {
+  return `${URL} does not redirect yet, because ${Redirect} has no certificate. It serves the site meanwhile, and redirects by itself once the certificate is there`;
 }
 
 export function tasksText({ Redirect, RunningTasks, AcceptingTasks, DesiredTasks }: ApiRoute): string {

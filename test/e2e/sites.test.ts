@@ -95,12 +95,12 @@ describe.skipIf(lacksPrograms)('several sites', () => {
   });
 
   test('both domains lead to a site that has moved', async () => {
-    const blocks = readSection('Move a site to another domain');
-    for (const [routes, commands] of [blocks.slice(0, 2), blocks.slice(2)]) {
-      edit('acme', (file) => Object.assign(file.services.site, parse(routes.text)));
-      await guide.follow([commands]);
-      for (const site of ['acme', 'new']) expect(await visit(site, 'uploads/file')).toBe('upload of acme');
-    }
+    const [routes, commands] = readSection('Move a site to another domain');
+    edit('acme', (file) => Object.assign(file.services.site, parse(routes.text)));
+    await guide.follow([commands]);
+    // The proxy may learn of the certificate after the client.
+    await expect.poll(async () => (await laptop.run('curl -sI https://acme.example.com')).stdout).toContain(' 308');
+    for (const site of ['acme', 'new']) expect(await visit(site, 'uploads/file')).toBe('upload of acme');
     const answer = await laptop.ok("curl -sS -w '%{http_code} %{redirect_url}' https://acme.example.com/a");
     expect(answer).toBe('308 https://new.example.com/a');
   });

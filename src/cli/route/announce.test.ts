@@ -64,3 +64,31 @@ test('a wait for a certificate names a missing DNS record and the proxies when i
   await Promise.all([announced, clock.advance(100_000)]);
   expect(lines).toEqual(['git: https://git.test (no certificate yet: see "tscluster route ls")\n']);
 });
+
+test.each([
+  [
+    'fails a command when the certificate stays away',
+    {},
+    Number.POSITIVE_INFINITY,
+    [1],
+    /^Error: https:..old.test does not/,
+  ],
+  ['passes when the certificate comes', {}, 30_000, [], /^web: https:..old.test\n/],
+  ['does not fail the deploy of another service', { neighbours: ['web'] }, Number.POSITIVE_INFINITY, [], /^WARNING: /],
+])('a redirect that waits %s', async (_, options, issuedAt, codes, last) => {
+  const clock = new VirtualClock();
+  const start = clock.now();
+  const route = { Service: 'web', URL: 'https://old.test', TLS: 'auto', Certificate: earlier, Redirect: 'new.test' };
+  const list = async () => ({ Routes: [{ ...route, RedirectWaits: clock.now() < start + issuedAt }], Warnings: [] });
+  const [lines, failures] = [[], []];
+  const ctx = {
+    clock,
+    stderr: { write: (text) => lines.push(text) },
+    fail: (code) => failures.push(code),
+    client: async () => ({ routes: { list }, services }),
+    onInterrupt: () => () => {},
+  };
+  const spec = { Name: 'web', Labels: { [ownLabels.routes.name]: 'host=old.test,redirect=new.test' } };
+  const [works] = await Promise.all([announceRoutes(ctx, [spec], options, async () => true), clock.advance(100_000)]);
+  expect([works, failures, lines.at(-1)]).toEqual([codes.length === 0, codes, expect.stringMatching(last)]);
+});

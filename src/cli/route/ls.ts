@@ -4,6 +4,7 @@ import {
   answersText,
   certificateText,
   describeAccess,
+  describeWaitingRedirect,
   routeWarnings,
   targetText,
   tasksText,
@@ -25,7 +26,9 @@ export function define(command: Command, ctx: Context): void {
         ...options,
         spare: ['TARGET'],
       });
-      if (options.format === undefined) printWarnings(ctx, { Warnings: [...Warnings, ...routeWarnings(sorted)] });
+      const waits = sorted.filter(({ RedirectWaits }) => RedirectWaits).map(describeWaitingRedirect);
+      if (options.format === undefined)
+        printWarnings(ctx, { Warnings: [...Warnings, ...routeWarnings(sorted), ...waits] });
     });
 }
 
