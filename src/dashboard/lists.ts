@@ -21,6 +21,7 @@ import {
   routeWarnings,
   targetText,
   tasksText,
+  warnOfWaitingRedirects,
 } from '../presentation/routes.ts';
 import { sortedByName } from '../presentation/select.ts';
 import { shortenCommit } from '../presentation/update-text.ts';
@@ -45,7 +46,7 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
       };
       return { id: route.URL, name: route.URL, cells };
     });
-    return { rows, notes: warn([...Warnings, ...routeWarnings(Routes)]) };
+    return { rows, notes: warn([...Warnings, ...routeWarnings(Routes), ...warnOfWaitingRedirects(Routes)]) };
   },
   async volumes(client) {
     const { Volumes, Warnings, Moves = [] } = await client.volumes.list({}, true);

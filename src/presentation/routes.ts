@@ -32,6 +32,10 @@ export function targetText({ Port, Redirect, RedirectWaits }: ApiRoute): string 
   return RedirectWaits ? `${Redirect} (waits)` : (Redirect ?? `:${Port}`);
 }
 
+export function warnOfWaitingRedirects(routes: readonly ApiRoute[]): readonly string[] {
+  return routes.filter(({ RedirectWaits }) => RedirectWaits).map(describeWaitingRedirect);
+}
+
 export function describeWaitingRedirect({ URL, Redirect }: ApiRoute): string {
   return `${URL} does not redirect yet, because ${Redirect} has no certificate. It serves the site meanwhile, and redirects by itself once the certificate is there`;
 }

@@ -92,32 +92,40 @@ test("a deploy names the CA's terms once, waits for the certificates and prints 
   expect(metrics).toMatch(/^tscluster_route_certificate_expiry_seconds\{host="shop.test"\} \d{6}/m);
 });
 
-test.skipIf(!hasBrowser())('Chromium follows the redirects to the page', async () => {
-  // Chromium takes no root by a flag, so it gets the keys that Node.js has verified.
-  const pinOf = async (servername: string) => {
-    const socket = connect({ host: manager.address, port: 443, servername, ca: pebble.rootPem });
-    await once(socket, 'secureConnect');
-    const key = socket.getPeerX509Certificate().publicKey.export({ type: 'spki', format: 'der' });
-    socket.destroy();
-    return createHash('sha256').update(key).digest('base64');
-  };
-  const browser = await launchBrowser([
-    '--no-proxy-server',
-    `--host-resolver-rules=MAP *.test ${manager.address}, MAP * ~NOTFOUND`,
-    `--ignore-certificate-errors-spki-list=${await pinOf('shop.test')},${await pinOf('www.shop.test')}`,
-  ]);
-  try {
-    const page = await newPage(browser);
-    const answer = await page.goto('http://www.shop.test/?a=1');
-    expect([page.url(), answer.status(), (await answer.securityDetails()).issuer]).toEqual([
-      'https://shop.test/?a=1',
-      200,
-      expect.stringContaining('Pebble'),
+test.skipIf(!hasBrowser())(
+  'Chromium follows the redirects to the page, and forgets one that is taken back',
+  async () => {
+    // Chromium takes no root by a flag, so it gets the keys that Node.js has verified.
+    const pinOf = async (servername: string) => {
+      const socket = connect({ host: manager.address, port: 443, servername, ca: pebble.rootPem });
+      await once(socket, 'secureConnect');
+      const key = socket.getPeerX509Certificate().publicKey.export({ type: 'spki', format: 'der' });
+      socket.destroy();
+      return createHash('sha256').update(key).digest('base64');
+    };
+    const browser = await launchBrowser([
+      '--no-proxy-server',
+      `--host-resolver-rules=MAP *.test ${manager.address}, MAP * ~NOTFOUND`,
+      `--ignore-certificate-errors-spki-list=${await pinOf('shop.test')},${await pinOf('www.shop.test')}`,
     ]);
-  } finally {
-    await browser.close();
-  }
-});
+    try {
+      const page = await newPage(browser);
+      const answer = await page.goto('http://www.shop.test/?a=1');
+      expect([page.url(), answer.status(), (await answer.securityDetails()).issuer]).toEqual([
+        'https://shop.test/?a=1',
+        200,
+        expect.stringContaining('Pebble'),
+      ]);
+      await manager.ok(['service', 'update', '-d', '--route-add', 'www.shop.test:80', 'shop_web']);
+      await serves('https://www.shop.test');
+      await page.goto('http://www.shop.test/?a=1');
+      expect(page.url()).toBe('https://www.shop.test/?a=1');
+      await manager.ok(['service', 'rollback', '-d', 'shop_web']);
+    } finally {
+      await browser.close();
+    }
+  },
+);
 
 test('a name that points elsewhere is explained everywhere, and works once it is corrected', async ({
   onTestFinished,
@@ -148,6 +156,21 @@ test('a name that points elsewhere is explained everywhere, and works once it is
   await pebble.point('late.test', manager.address);
   await serves('https://late.test');
   await expect.poll(() => shown.filter(isFault).map(({ code }) => code)).toEqual(['two-managers']);
+});
+
+test('a moved site stays on its old host, with its rules, until the new one has a certificate', async () => {
+  const routes = ['host=late.test,redirect=moved.test', 'moved.test:80', 'moved.test/admin:80,allow=192.0.2.1'];
+  await manager.ok(['service', 'update', '-d', ...routes.flatMap((route) => ['--route-add', route]), 'shop_web']);
+  expect(await deploy(routes.map((route) => `"${route}"`).join(), '--timeout', '5s')).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('Error: https://late.test does not redirect yet'),
+  });
+  await expect.poll(() => ask('https://late.test/admin')).toMatch(/^HTTP\S+ 403/);
+  expect(await ask('https://late.test')).toMatch(/^HTTP\S+ 200/);
+  expect(await manager.ok(['route', 'ls'])).toContain('moved.test (waits)');
+  await pebble.point('moved.test', manager.address);
+  await expect.poll(() => ask('https://late.test/a')).toMatch(/^HTTP\S+ 308.*location: https:..moved.test.a\r/is);
+  await serves('https://moved.test');
 });
 
 test('internal and own certificates are served, and follow their secrets', async () => {

@@ -4,10 +4,10 @@ import {
   answersText,
   certificateText,
   describeAccess,
-  describeWaitingRedirect,
   routeWarnings,
   targetText,
   tasksText,
+  warnOfWaitingRedirects,
 } from '../../presentation/routes.ts';
 import type { Context } from '../context.ts';
 import { formatHelp } from '../options.ts';
@@ -26,7 +26,7 @@ export function define(command: Command, ctx: Context): void {
         ...options,
         spare: ['TARGET'],
       });
-      const waits = sorted.filter(({ RedirectWaits }) => RedirectWaits).map(describeWaitingRedirect);
+      const waits = warnOfWaitingRedirects(sorted);
       if (options.format === undefined)
         printWarnings(ctx, { Warnings: [...Warnings, ...routeWarnings(sorted), ...waits] });
     });
