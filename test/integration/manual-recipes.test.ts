@@ -106,7 +106,7 @@ test("customers' domains come and go with a generated file, and restart no task"
     writeFileSync(join(project, 'domains.txt'), domains.map((domain) => `${domain}\n`).join(''));
     return run(`${recipe.text.replace(/ shop$/m, ' saas')}\n`);
   };
-  const port = /\.localhost:(\d+)\//.exec(dev.introduction)[1];
+  const port = /web\.localhost:(\d+)\//.exec(dev.introduction)[1];
   const ask = async (name: string) => {
     const [response] = await once(get({ host: '127.0.0.1', port, headers: { host: `${name}.localhost` } }), 'response');
     return response.resume().statusCode;
