@@ -100,10 +100,8 @@ const rules = {
   'closed-port': warning,
   'open-database': warning,
   'open-port': warning,
-  'open-route': warning,
   /** Two stacks share a route's host. The problem with this code is another fact. */
   'shared-host': warning,
-  'pruned-route': warning,
   interruption: warning,
   'no-address': failure,
 

@@ -26,7 +26,7 @@ test('tscluster dev serves routes as plain HTTP', async () => {
     '--name none --replicas 0 --route *.none.localhost:80 --route closed.localhost:80,error_page=sorry,rate=1/m',
   );
   await create(
-    '--name office --replicas 0 --route in.localhost:80,allow=127.0.0.1 --route out.localhost:80,allow=192.0.2.1 --route out.localhost/public:80 --route in.localhost/admin:80,allow=192.0.2.1',
+    '--name office --replicas 0 --route in.localhost:80,allow=127.0.0.1 --route out.localhost:80,allow=192.0.2.1 --route out.localhost/public:80,allow=0.0.0.0/0,allow=::/0 --route in.localhost/admin:80,allow=192.0.2.1',
   );
   await create('--name api --route web.localhost/api:80,strip=true,auth=staff');
 

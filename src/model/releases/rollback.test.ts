@@ -7,6 +7,8 @@ test.each([
   ['a.test:80', 'a.test:81,auth=pw,strip_auth=true', 'a.test:80,auth=pw,strip_auth=true'],
   ['a.test:80,auth=pw', 'a.test:80', 'a.test:80,auth=pw'],
   ['a.test:80,allow=10.0.0.0/8', 'a.test:80,allow=10.1.0.0/16', 'a.test:80,allow=10.1.0.0/16'],
+  ['a.test:80,allow=::1/128', 'a.test/a:80,allow=0.0.0.0/0,allow=::/0', 'a.test:80,allow=::1/128'],
+  ['a.test:80,allow=::1/128', 'a.test:80,allow=0.0.0.0/0,allow=::/0', 'a.test:80,allow=::1/128'],
   ['a.test:80', 'a.test:81 a.test/admin:81,auth=pw', 'a.test:80 a.test/admin:80,auth=pw'],
   ['a.test/api:80 a.test/apis:80', 'a.test/api:80,auth=pw', 'a.test/api:80,auth=pw a.test/apis:80'],
   ['a.test/api:80', 'a.test:80,auth=pw', 'a.test/api:80,auth=pw'],

@@ -1,16 +1,17 @@
 /** Warnings about what routes serve, to whom and where. None of them changes anything. Pure. */
 import type { Node, Service } from '../../../model/objects.ts';
 import { describeBypassingPort } from '../../../model/routes/bypass.ts';
-import { listProtections, type Route, routeAddress } from '../../../model/routes/route.ts';
+import { routeAddress } from '../../../model/routes/route.ts';
 import { clusterRoutes, isProxyNode, routesOf, type ServiceRoute } from '../../../model/routes/routing.ts';
 import { ownLabels, stackLabel } from '../../../model/services/labels.ts';
 import type { PortConfig, ServiceSpec } from '../../../model/spec.ts';
 import { scopeOf } from '../../../model/values/ip.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { hostnameOf } from '../../../tasks/name.ts';
+import { warnOfOpenPaths } from './open-paths.ts';
 
 export interface Exposure {
-  readonly kind: 'open-route' | 'open-port' | 'shared-host';
+  readonly kind: 'leader' | 'open-port' | 'shared-host';
   readonly text: string;
   /** The services whose part of the plan shows the warning. */
   readonly serviceIds: readonly string[];
@@ -26,11 +27,9 @@ const stackOf = ({ spec }: Service) => spec.Labels[stackLabel];
 export function findExposures(before: ClusterView, after: ClusterView): readonly Exposure[] {
   const known = new Set(clusterRoutes(before).map(({ route }) => routeAddress(route)));
   const hosts = Map.groupBy(clusterRoutes(after), ({ route }) => route.host);
-  const ofRoutes = [...hosts.values()].flatMap((ofHost) =>
-    ofHost.flatMap((one) => [
-      ...warnOfOpenPath(one, listShorterRoutes(one.route, hosts)),
-      ...(known.has(routeAddress(one.route)) ? [] : warnOfSharedHost(one, ofHost)),
-    ]),
+  const ofPaths = warnOfOpenPaths(before, after).map((one): Exposure => ({ ...one, kind: 'leader' }));
+  const ofHosts = [...hosts.values()].flatMap((ofHost) =>
+    ofHost.flatMap((one) => (known.has(routeAddress(one.route)) ? [] : warnOfSharedHost(one, ofHost))),
   );
   const ofPorts = [...after.list('service')].flatMap((service) => {
     const old = before.get('service', service.id);
@@ -39,7 +38,7 @@ export function findExposures(before: ClusterView, after: ClusterView): readonly
     const told = old === undefined ? [] : warnOfOpenPorts(old).map(({ text }) => text);
     return warnOfOpenPorts(service).filter(({ text }) => !told.includes(text));
   });
-  return [...ofRoutes, ...ofPorts];
+  return [...ofPaths, ...ofHosts, ...ofPorts];
 }
 
 /**
@@ -69,34 +68,6 @@ export function warnOfOddBlanks(spec: ServiceSpec): readonly string[] {
           `the header ${name} of route ${routeAddress(route)} has a no-break space or an invisible character, so browsers may ignore it: type it again with plain spaces`,
       ),
   );
-}
-
-/**
- * Lists the routes whose paths are prefixes of this route's path. If the route's host has none, the
- * routes of a wildcard host count.
- */
-function listShorterRoutes(
-  { host, path }: Route,
-  hosts: ReadonlyMap<string, readonly ServiceRoute[]>,
-): readonly ServiceRoute[] {
-  const [ofHost = [], ofWildcard = []] = [host, host.replace(/^[^.]+/, '*')].map((name) =>
-    hosts.get(name)?.filter(({ route }) => path.startsWith(`${route.path}/`)),
-  );
-  return ofHost.length > 0 ? ofHost : ofWildcard;
-}
-
-/**
- * Warns of a route that lacks a protection which a shorter route has. A redirect is exempt: it
- * shows no content, and cannot have a password.
- */
-function warnOfOpenPath({ service, route }: ServiceRoute, shorter: readonly ServiceRoute[]): readonly Exposure[] {
-  if (route.redirect !== undefined) return [];
-  const listLacking = (other: ServiceRoute) => listProtections(other.route).filter((key) => route[key] === undefined);
-  const above = shorter.find((other) => listLacking(other).length > 0);
-  if (above === undefined) return [];
-  const keys = `"${listLacking(above).join('" and "')}"`;
-  const text = `route ${routeAddress(route)} of ${service.spec.Name} lacks the ${keys} of ${routeAddress(above.route)}: a route inherits nothing, so give it its own unless it should be open`;
-  return [{ kind: 'open-route', text, serviceIds: [service.id, above.service.id] }];
 }
 
 /** Warns once for each container port that a route protects and that the service also publishes. */

@@ -21,6 +21,7 @@ import type { AwaitedChange, NextSpec, WriteRecords } from '../../../model/servi
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { runsOnce } from '../../../tasks/releases/change.ts';
 import { isRun } from '../../../tasks/releases/dependencies.ts';
+import { migrationsOf } from '../../../tasks/releases/migration.ts';
 import {
   type AskedWrite,
   isInDeploy,
@@ -74,6 +75,17 @@ export function warnOfWait(tx: Transaction, service: Service, spec: ServiceSpec)
   const names = listAwaitedChanges(tx, service, { ...request, at: tx.now }, request, true).map(({ name }) => name);
   if (names.length === 0) return [];
   return [`the update of ${spec.Name} would wait for ${listed(names)}, and be dropped after a failure there`];
+}
+
+/**
+ * Whether a deploy's write of `spec` would wait. `tx` has the writes of its plan, which lacks the
+ * unchanged migrations that run again.
+ */
+export function wouldWaitInDeploy(tx: Transaction, service: Service, spec: ServiceSpec): boolean {
+  if (!bringsCode(service, spec)) return false;
+  if (migrationsOf(spec.Labels).length > 0) return true;
+  const request = { spec, records: { step: { Number: 0, Step: 0, Removed: [], Next: '' } } };
+  return listAwaitedChanges(tx, service, { ...request, at: tx.now }, request, true).length > 0;
 }
 
 /** Whether Docker's `stack deploy` creates the service. Our own sends a step. */

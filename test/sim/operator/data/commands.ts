@@ -86,8 +86,8 @@ export class DataCommands {
     if (first.outcome !== 'refused' || names.length === 0 || manner.consents !== true) return first;
     const second = await this.#send(file, [...new Set(names)], manner);
     const isSteady = wasCalm && world.calm && world.tokens.lastFirstWriteAt + newsMs < world.clock.monotonic();
-    // The flag does not answer what the first refusal has said of a second server.
-    const isOther = !second.said.includes('--leave-volume') && /two database servers/i.test(first.said);
+    // The flag does not answer what the first refusal has said of a second server, or of a site's downtime.
+    const isOther = !second.said.includes('--leave-volume') && /two database servers|would be down/i.test(first.said);
     if (isSteady && !isOther) this.#expectPass(`the printed flag for ${names.join(', ')}`, second);
     return second;
   }

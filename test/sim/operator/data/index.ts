@@ -114,13 +114,15 @@ export class DataOperator {
     return this.#commands.change({ isSticky: true, ...edit }, { consents: terminal.oneIn(2) });
   }
 
-  #rename(): Promise<unknown> {
+  async #rename(): Promise<unknown> {
     const terminal = this.#terminal;
     const { release } = this.#commands.file;
     const name = serviceNames.find((one) => one !== release.name);
     // Two services cannot share a route or a database.
     const keepsStrays = this.#application === site && !release.hasRoute && terminal.oneIn(3);
     this.#hasRenamed = true;
+    // The rename of a site that serves is refused.
+    if (release.hasRoute && this.#commands.service !== undefined) await this.#commands.act('stop');
     const edit = { name, ...(terminal.oneIn(4) && this.#drawEdit()) };
     return this.#commands.change(edit, { consents: terminal.oneIn(2), keepsStrays });
   }
