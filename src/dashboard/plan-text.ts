@@ -6,7 +6,12 @@ import type { EffectiveUpdateConfig } from '../model/defaults.ts';
 import { replicasOf } from '../model/defaults.ts';
 import type { Forecast } from '../model/messages/explain.ts';
 import { stopsAll } from '../model/releases/interruption.ts';
-import { inheritsStartFirst, readRollbackConfig, readUpdateConfig } from '../model/releases/update-order.ts';
+import {
+  goesByRoom,
+  inheritsStartFirst,
+  readRollbackConfig,
+  readUpdateConfig,
+} from '../model/releases/update-order.ts';
 import { showChange, type ValueOptions } from '../model/services/change-text.ts';
 import { diffSpecs } from '../model/services/spec-diff.ts';
 import type { ServiceSpec } from '../model/spec.ts';
@@ -34,7 +39,8 @@ export function describeUpdate(forecast: Forecast, update: Update): Plan {
   const added = Created.length + More - Replaced;
   const inherited = inheritsStartFirst(from, to) && !unplaced(forecast) ? 'start-first' : undefined;
   const ofSpec = rollback ? readRollbackConfig(to, inherited) : readUpdateConfig(to);
-  const config: EffectiveUpdateConfig = update.keepsVolume ? { ...ofSpec, order: 'stop-first' } : ofSpec;
+  const stopsFirst = update.keepsVolume || (forecast.StopsForRoom && goesByRoom(to, rollback));
+  const config: EffectiveUpdateConfig = stopsFirst ? { ...ofSpec, order: 'stop-first' } : ofSpec;
   const onlyScales = !rollback && replicasOf(from) !== replicasOf(to);
   const hosts = hostsOf(forecast);
   const wait = rollback || Replaced === 0 ? undefined : update.wait;

@@ -102,7 +102,6 @@ const rules = {
   'open-port': warning,
   /** Two stacks share a route's host. The problem with this code is another fact. */
   'shared-host': warning,
-  interruption: warning,
   'no-address': failure,
 
   // The cluster.

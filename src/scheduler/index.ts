@@ -18,6 +18,7 @@ export { explanation } from './refusal-text.ts';
 export { chooseRollbackOrder } from './rollback-order.ts';
 export { adviseOnShortage } from './room/advice.ts';
 export { Bookings } from './room/bookings.ts';
+export { getsRoomSoon, listStoppingTasks, needsPredecessorRoom } from './room/handover.ts';
 export { inheritRoom, listOngoingTasks, needsRoom } from './room/kept.ts';
 export { findBond } from './room/only-node.ts';
 export type { Placement } from './schedule.ts';

@@ -85,6 +85,7 @@ describe('a site without update_config', () => {
     [{ replicas: 4, placement: { constraints: ['node.role==worker'], max_replicas_per_node: 1 } }, 4],
     [{ mode: 'global' }, 4],
     [{ rollback_config: { parallelism: 2 } }, 1],
+    [{ resources: { reservations: { memory: '16M' } } }, 1],
   ])('and with %j stays up in a good release, a bad one and a rollback', async (settings, count) => {
     const site = await openSite('good', { ...unnamed, ...settings });
     const good = await site.deploy('late', '--wait');
@@ -98,12 +99,53 @@ describe('a site without update_config', () => {
     expect(harm(site)).toEqual(unharmed);
   });
 
-  test('stops first, and says so, if it reserves more than half of its node', async () => {
-    const site = await openSite('good', { ...unnamed, resources: { reservations: { memory: '5G' } } });
-    for (const host of site.world.agents) if (host !== site.containers[0].host) await site.run.set(host.name, 'pause');
-    const { code, stderr } = await site.deploy('good:2', '--wait');
-    expect([code, stderr]).toEqual([0, expect.stringContaining('write deploy: { update_config: { order: start-first')]);
+  const large = { ...unnamed, resources: { reservations: { memory: '5G' } } };
+  /** Opens a site that reserves over half of a node, and leaves it `spare` nodes besides its own. */
+  async function openLarge(settings: object, spare = 0) {
+    const site = await openSite('good', { ...large, ...settings });
+    const idle = site.world.agents.filter((host) => site.containers.every((one) => one.host !== host));
+    for (const { name } of idle.slice(spare)) await site.run.set(name, 'pause');
+    return site;
+  }
+
+  test('stops first, and says so, if its only node has no room for both, also in a rollback', async () => {
+    const site = await openLarge({});
+    const warned = { code: 0, stderr: expect.stringMatching(/site is down.*no node has room for both/) };
+    expect(await site.deploy('good:2', '--wait')).toMatchObject(warned);
     await site.reach('completed', 'good:2');
+    expect(await site.shell.run('stack rollback shop')).toMatchObject(warned);
+    await site.reach('rollback_completed', 'good');
+  });
+
+  test.each([
+    [{ replicas: 2, placement: { constraints: ['node.role==worker'], max_replicas_per_node: 1 } }, 2],
+    [{ mode: 'global' }, 4],
+  ])('and with %j stays up in a full cluster', async (settings, count) => {
+    const site = await openLarge(settings);
+    const { code, stderr } = await site.deploy('good:2', '--wait');
+    expect([code, stderr]).toEqual([0, expect.not.stringMatching(/site is down|will wait/)]);
+    await site.reach('completed', ...Array(count).fill('good:2'));
+    expect(site.downMs).toBe(0);
+  });
+
+  test('waits for the room of a release that it withdraws, and stays up in a rollback', async () => {
+    const site = await openLarge({}, 1);
+    await site.begin('deaf');
+    expect(await site.deploy('good:2', '--wait')).toMatchObject({ code: 0 });
+    await site.shell.ok('stack rollback --to 1 shop');
+    await site.reach('rollback_completed', 'good');
+    expect(harm(site)).toEqual(unharmed);
+  });
+
+  test.each([
+    [{ placement: { constraints: ['node.labels.none==true'] } }],
+    [{ resources: { reservations: { memory: '500G' } } }],
+    [{ update_config: { order: 'start-first' } }],
+  ])('keeps its old task on a full node if the new one waits with %j', async (deploy) => {
+    const site = await openLarge({});
+    await site.begin('good:2', 4_000, { deploy });
+    await site.reach('updating', 'good');
+    expect(harm(site)).toEqual(unharmed);
   });
 
   test('stops first, without a warning, once the file says so', async () => {

@@ -105,6 +105,8 @@ export interface Forecast {
   readonly Removed: number;
   /** Some tasks lack room only because they are to start before their predecessors stop. */
   readonly FitsStopFirst?: true;
+  /** All old tasks that are replaced stop first, because no node has room for a new one too. */
+  readonly StopsForRoom?: true;
 }
 
 /** What a change of a node would do, in sentences; nothing was written. */

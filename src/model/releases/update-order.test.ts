@@ -20,6 +20,8 @@ test.each([
   ['no settings', {}],
   ['the empty order of "docker stack deploy"', { UpdateConfig: { Parallelism: 2, Order: '' } }],
   ['the empty reservations that the API shows', reserving({ NanoCPUs: 0 })],
+  ['reserved memory', reserving({ MemoryBytes: 1e9 })],
+  ['reserved CPU', reserving({ NanoCPUs: 1e8 })],
   ['limits', { task: { Resources: { Limits: { MemoryBytes: 1e9 } } } }],
   ['one replica per node', { task: { Placement: { MaxReplicas: 1 } } }],
   ['global mode', { Mode: { Global: {} } }],
@@ -37,8 +39,6 @@ test.each([
 
 test.each([
   ['the order stop-first', { UpdateConfig: { Order: 'stop-first' } }],
-  ['reserved memory', reserving({ MemoryBytes: 1e9 })],
-  ['reserved CPU', reserving({ NanoCPUs: 1e8 })],
   ['one GPU', reserving({ GenericResources: [{ DiscreteResourceSpec: { Kind: 'gpu', Value: 1 } }] })],
   ['all GPUs', { labels: { 'tscluster.devices': 'nvidia.com/gpu=all' } }],
   ['a device', { labels: { 'tscluster.devices': '/dev/ttyUSB0' } }],
@@ -66,4 +66,14 @@ test.each(['UpdateConfig', 'RollbackConfig'])('stop-first in the %s of a site is
     { Old: 'start-first', New: 'stop-first' },
     ...(key === 'UpdateConfig' ? [{ Field: 'deploy.rollback_config.order' }] : []),
   ]);
+});
+
+test.each(['start-first', 'stop-first'])('%s is a change for a site whose order goes by room', (Order) => {
+  const keys = reserving({ MemoryBytes: 1e9 });
+  for (const key of ['UpdateConfig', 'RollbackConfig']) {
+    const [before, after] = [site(keys), site({ ...keys, [key]: { Order } })];
+    expect(sameService(before, after)).toBe(false);
+    expect(diffSpecs(before, after)[0]).toMatchObject({ Old: 'start-first if it fits', New: Order });
+  }
+  expect(sameService(site(keys), site({ ...keys, UpdateConfig: { Parallelism: 1, Order: '' } }))).toBe(true);
 });

@@ -11,25 +11,33 @@ import { safeUpdateConfig } from '../volumes/data-folders.ts';
 import { mustRunAlone } from './interruption.ts';
 
 /**
- * Whether the service has a route, and a second task is sure to do no harm and to fit. A node may
- * lack room for a second reservation, and many devices open only once.
+ * Whether the service has a route, and a second task is sure to do no harm. Many devices open only
+ * once.
  */
 export function startsFirstByDefault(spec: ServiceSpec): boolean {
-  return listRoutedPorts(spec).length > 0 && !mustRunAlone(spec) && !reservesResources(spec) && !hasDevices(spec);
+  return listRoutedPorts(spec).length > 0 && !mustRunAlone(spec) && !hasDevices(spec);
 }
 
-function reservesResources({ TaskTemplate }: ServiceSpec): boolean {
-  const { NanoCPUs = 0, MemoryBytes = 0, GenericResources = [] } = TaskTemplate.Resources?.Reservations ?? {};
-  return NanoCPUs > 0 || MemoryBytes > 0 || GenericResources.length > 0;
+/**
+ * Whether an old task stops first if its successor fits only in its place. Waiting for room, as a
+ * written `start-first` does, would fail a site that reserves over half of its only node.
+ */
+export function goesByRoom(spec: ServiceSpec, isRollback = false): boolean {
+  const { NanoCPUs, MemoryBytes } = spec.TaskTemplate.Resources?.Reservations ?? {};
+  if (spec.UpdateConfig?.Order || (isRollback && spec.RollbackConfig?.Order)) return false;
+  return Boolean(NanoCPUs || MemoryBytes) && startsFirstByDefault(spec);
 }
 
-function hasDevices({ Labels }: ServiceSpec): boolean {
+/** GPUs are reserved as generic resources. */
+function hasDevices({ Labels, TaskTemplate }: ServiceSpec): boolean {
   const { devices, deviceRules, privileged } = ownLabels;
-  return devices.read(Labels).length > 0 || deviceRules.read(Labels).length > 0 || privileged.read(Labels);
+  const { GenericResources = [] } = TaskTemplate.Resources?.Reservations ?? {};
+  const lists = [devices.read(Labels), deviceRules.read(Labels), GenericResources];
+  return lists.some(({ length }) => length > 0) || privileged.read(Labels);
 }
 
 /** Returns the settings with `order`, unless they name one. Docker's clients send '' for none. */
-function withOrder(config: UpdateConfig | undefined, order: UpdateOrder): UpdateConfig {
+function withOrder(config: UpdateConfig | undefined, order: string): UpdateConfig {
   return { Parallelism: defaultUpdateConfig.Parallelism, ...config, Order: config?.Order || order };
 }
 
@@ -54,7 +62,7 @@ export function inheritsStartFirst(from: ServiceSpec, to: ServiceSpec): boolean 
   return [from, to].every((spec) => readUpdateConfig(spec).order === 'start-first');
 }
 
-/** Returns the spec with both default orders written out, in order to show or compare it. */
+/** Returns the spec with both default orders written out, in order to show it. */
 export function withDefaultOrders(spec: ServiceSpec): ServiceSpec {
   const isSite = startsFirstByDefault(spec);
   const inherits = isSite && inheritsStartFirst(spec, spec);
@@ -62,5 +70,19 @@ export function withDefaultOrders(spec: ServiceSpec): ServiceSpec {
     ...spec,
     UpdateConfig: withOrder(spec.UpdateConfig, isSite ? 'start-first' : 'stop-first'),
     RollbackConfig: withOrder(spec.RollbackConfig, inherits ? 'start-first' : 'stop-first'),
+  };
+}
+
+/**
+ * Returns the spec with its orders as a comparison needs them. An order that goes by room differs
+ * from both that a spec can name, so writing either one is a change.
+ */
+export function withComparedOrders(spec: ServiceSpec): ServiceSpec {
+  if (!goesByRoom(spec)) return withDefaultOrders(spec);
+  const order = 'start-first if it fits';
+  return {
+    ...spec,
+    UpdateConfig: withOrder(spec.UpdateConfig, order),
+    RollbackConfig: withOrder(spec.RollbackConfig, order),
   };
 }

@@ -21,7 +21,8 @@ import { filtersFor, findLastingRefusal } from '../filters.ts';
 import type { FitContext } from '../node-fit.ts';
 import { hostPortNames } from '../node-info.ts';
 import { whyStays } from '../rebalance.ts';
-import { refusalAt, scheduleGroup } from '../schedule.ts';
+import { scheduleGroup } from '../schedule.ts';
+import { needsPredecessorRoom } from './handover.ts';
 import { needsRoom } from './kept.ts';
 import { findBond } from './only-node.ts';
 import { findShortage, type Shortage } from './shortage.ts';
@@ -35,8 +36,7 @@ const nodesMax = 5;
 export function adviseOnShortage(context: FitContext, task: Task): readonly Advice[] {
   const { view } = context;
   if (view.whole !== undefined || !needsRoom(task)) return [];
-  const oldNode = task.handover === 'start-first' ? context.index.infoOfTask(task.replaces ?? '') : undefined;
-  if (oldNode && refusalAt(oldNode, task) && !refusalAt(oldNode, { ...task, handover: 'stop-first' })) {
+  if (needsPredecessorRoom(context.index, task)) {
     const command = `tscluster service update --force --update-order stop-first ${task.serviceName}`;
     return ['the task that it replaces holds the room', offerCommand('to stop that one first', command)];
   }

@@ -6,9 +6,8 @@ import { socketWarnings } from '../../../model/api-socket.ts';
 import { replicasOf } from '../../../model/defaults.ts';
 import type { Forecast, NodeFit } from '../../../model/messages/explain.ts';
 import { isNoticeKind } from '../../../model/notice-kinds.ts';
-import { mustRunAlone, stopsAll } from '../../../model/releases/interruption.ts';
+import { stopsAll } from '../../../model/releases/interruption.ts';
 import { readUpdateConfig } from '../../../model/releases/update-order.ts';
-import { listRoutedPorts } from '../../../model/routes/routing.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { Changes, Notice } from '../../../stack/deploy/notices.ts';
 import type { StackPlan } from '../../../stack/index.ts';
@@ -31,7 +30,7 @@ export function changesOf({ services }: StackPlan, { operations }: Deploy, adopt
   };
 }
 
-export function leaderNotices({ services }: StackPlan, { checked, operations }: Deploy): readonly Notice[] {
+export function leaderNotices({ services }: StackPlan, { checked }: Deploy): readonly Notice[] {
   return services.flatMap(({ key, spec }) => {
     const results = checked.services.filter(({ name }) => name === spec.Name);
     // Leave out two warnings. The plan itself shows that a service gets its own volume. The warning
@@ -48,24 +47,16 @@ export function leaderNotices({ services }: StackPlan, { checked, operations }: 
       }),
     );
     const unplaced = results.slice(-1).flatMap(({ forecast }) => unplacedNotices(spec, forecast));
-    const before = operations.filter((one) => one.kind === 'service').find(({ name }) => name === spec.Name)?.existing;
-    const isSite = before !== undefined && [before.Spec, spec].every((one) => listRoutedPorts(one).length > 0);
-    const gaps =
-      isSite && !before.TsCluster?.KeepsVolumes
-        ? results.slice(-1).flatMap(({ forecast }) => warnOfInterruption(spec, forecast))
-        : [];
+    const gaps = results.slice(-1).flatMap(({ forecast }) => warnOfFullNodes(spec, forecast));
     return [...warnings, ...gaps, ...unplaced].map((one) => ({ ...one, services: [key], subject: spec.Name }));
   });
 }
 
-/**
- * Warns if all tasks of a site stop at once only because it reserves resources or has devices. The
- * user may know that two tasks fit.
- */
-function warnOfInterruption(spec: ServiceSpec, forecast: Forecast): readonly Notice[] {
-  if (spec.UpdateConfig?.Order || mustRunAlone(spec) || !stopsAll(readUpdateConfig(spec), forecast)) return [];
-  const text = `${spec.Name}: its site is down from the stop of the old release until the new one runs. If a second task can have its reservations and devices, write deploy: { update_config: { order: start-first } }`;
-  return [{ kind: 'interruption', text }];
+/** Warns if a site that would start first has to stop all its tasks for lack of room. */
+function warnOfFullNodes(spec: ServiceSpec, forecast: Forecast): readonly Notice[] {
+  if (!forecast.StopsForRoom || !stopsAll({ ...readUpdateConfig(spec), order: 'stop-first' }, forecast)) return [];
+  const text = `${spec.Name}: its site is down from the stop of the old release until the new one runs, because no node has room for both`;
+  return [{ kind: 'stops-first', text }];
 }
 
 /**

@@ -9,7 +9,8 @@
 
 import { defined } from '../../../lib/defined.ts';
 import type { Service, Task } from '../../../model/objects.ts';
-import { isPaused, isUpdating, updateConfigOf } from '../../../model/releases/update.ts';
+import { isPaused, isRollback, isUpdating, updateConfigOf } from '../../../model/releases/update.ts';
+import { goesByRoom } from '../../../model/releases/update-order.ts';
 import { ownLabels } from '../../../model/services/labels.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { leavingSince } from '../../../tasks/leave.ts';
@@ -183,12 +184,20 @@ function proceed(pair: Pair, context: SlotContext): SlotDecision {
   // is pulled and the container made by then.
   if (fresh.handover === 'stop-first')
     return { actions: fresh.status.state >= TaskState.ready ? [stop(old, context)] : [] };
+  if (mustStopFirst(pair, context))
+    return { actions: [desire(fresh, TaskState.remove), { ...successor(pair, context), handover: 'stop-first' }] };
   // A further attempt is created without being started, so start it now.
   if (fresh.desired < TaskState.running) return { actions: [desire(fresh, TaskState.running)] };
   // The new task is not healthy yet, or one of its ports is still closed.
   if (!mayTakeOver(pair, context)) return { actions: [] };
   const at = provedAt(pair, context);
   return at > now ? { actions: [], wakeAt: at } : { actions: [stop(old, context)] };
+}
+
+/** Whether a site's new task has found no room beside the old one, and is to take its place. */
+function mustStopFirst(pair: Pair, { service }: SlotContext): boolean {
+  if (waitOf(pair.fresh)?.fitsStopFirst !== true || pair.fresh.moveBegunAt !== undefined) return false;
+  return wasCreatedByUpdate(pair) && goesByRoom(service.spec, isRollback(service));
 }
 
 /**
