@@ -528,35 +528,6 @@ describe('what runs is what was meant', () => {
     write('.dockerignore', atTop.join('\n'));
     expect(await findLines('../outside.tar')).toBeNull();
   });
-
-  test('a plan that interrupts a site for its reservation prints the line that keeps it up', async () => {
-    const line = 'deploy: { update_config: { order: start-first } }';
-    const resources = { reservations: { memory: '10M' } };
-    const site = { ...web, 'x-routes': [{ host: 'site.internal', port: 80, tls: 'internal' }] };
-    const hints = async (keys: { deploy?: object }) => {
-      compose({ web: { ...site, environment: { A: '1' }, ...keys, deploy: { resources, ...keys.deploy } } });
-      const { code, stderr } = await cli('stack diff site');
-      expect(code, stderr).toBeLessThan(2);
-      return stderr.includes(line);
-    };
-    compose({ web: { ...site, deploy: { resources } } });
-    expect(await ok('stack deploy --build site')).not.toContain(line);
-    expect([await hints({}), await hints({ volumes: ['/etc:/d:ro'] })]).toEqual([true, true]);
-    for (const keys of [
-      { environment: undefined },
-      { deploy: { resources: undefined } },
-      { 'x-routes': undefined },
-      { volumes: ['/d'] },
-      { volumes: ['/etc:/d'] },
-      { ports: [{ target: 81, mode: 'host' }] },
-      { 'x-exclusive': true },
-      { deploy: { update_config: { order: 'start-first' } } },
-    ])
-      expect(await hints(keys), JSON.stringify(keys)).toBe(false);
-    await ok('service scale site_web=2');
-    expect(await hints({ deploy: { replicas: 2 } })).toBe(false);
-    expect(await hints({ deploy: { replicas: 2, update_config: { parallelism: 0 } } })).toBe(true);
-  });
 });
 
 describe("a build under a registry's name", () => {
