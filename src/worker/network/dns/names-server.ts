@@ -15,7 +15,8 @@ import { SerialQueue } from '../../../lib/serial-queue.ts';
 import { Forwarder } from './forward.ts';
 import { type Commit, type Listen, type Order, onMessages, protocolVersion, say, type Update } from './protocol.ts';
 import { HostResolvers } from './resolvers.ts';
-import { NameServer, type ServerOptions } from './server.ts';
+import { listenForNames, type ServerOptions } from './server.ts';
+import type { DnsSockets } from './sockets.ts';
 import { Zone } from './zone.ts';
 
 export interface NamesServerOptions {
@@ -129,7 +130,7 @@ class Listener {
   readonly #options: ServerOptions;
   readonly #onListening: () => void;
   #wanted: Listen | undefined;
-  #server: NameServer | undefined;
+  #server: DnsSockets | undefined;
   #address: Listen | undefined;
   #cancelRetry: Cancel = () => {};
   readonly #queue = new SerialQueue();
@@ -191,7 +192,7 @@ class Listener {
     await this.#release();
     if (wanted === undefined) return undefined;
     try {
-      this.#server = await NameServer.listen(this.#options, wanted.address, wanted.port);
+      this.#server = await listenForNames(this.#options, wanted.address, wanted.port);
       this.#address = wanted;
       return undefined;
     } catch (error) {

@@ -11,8 +11,9 @@ import { VirtualClock } from '../../../lib/testing/virtual-clock.ts';
 import { Forwarder, forwardLimits, headStartMs, upstreamLimitMs } from './forward.ts';
 import { udpBytesMax } from './message.ts';
 import { changesBetween, Deriver, noRecords } from './records.ts';
-import { NameServer, tcpLimits } from './server.ts';
+import { listenForNames, tcpLimits } from './server.ts';
 import { openPerSilentMax, silentAfterMs } from './silence.ts';
+import type { DnsSockets } from './sockets.ts';
 import {
   type Asking,
   ask,
@@ -35,7 +36,7 @@ const settled = '127.0.5.4';
 const [first, second, third, fourth] = ['127.0.6.1', '127.0.6.2', '127.0.6.3', '127.0.6.4'];
 
 let clock: VirtualClock;
-let server: NameServer;
+let server: DnsSockets;
 let closing: (() => void)[] = [];
 let hostResolvers: readonly string[] = [];
 let upstreamPort = 0;
@@ -65,7 +66,7 @@ beforeEach(async () => {
   if (own !== undefined) zone.apply({ askers: { put: [{ ...own, resolvers: [String(second)] }] } });
   const random = seededRandom(7);
   const forwarder = new Forwarder({ clock, random, hostResolvers: () => hostResolvers, port: upstreamPort });
-  server = await NameServer.listen({ clock, log: silentLog, random, forwarder, zone: () => zone }, '127.0.5.1', 0);
+  server = await listenForNames({ clock, log: silentLog, random, forwarder, zone: () => zone }, '127.0.5.1', 0);
 });
 
 afterEach(async () => {
