@@ -18,6 +18,7 @@ import {
   answersText,
   certificateText,
   describeAccess,
+  describeDnsRecords,
   routeWarnings,
   targetText,
   tasksText,
@@ -46,7 +47,9 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
       };
       return { id: route.URL, name: route.URL, cells };
     });
-    return { rows, notes: warn([...Warnings, ...routeWarnings(Routes), ...warnOfWaitingRedirects(Routes)]) };
+    const records = describeDnsRecords(Routes).map((text): Status => ({ level: 'idle', text }));
+    const warnings = warn([...Warnings, ...routeWarnings(Routes), ...warnOfWaitingRedirects(Routes)]);
+    return { rows, notes: [...warnings, ...records] };
   },
   async volumes(client) {
     const { Volumes, Warnings, Moves = [] } = await client.volumes.list({}, true);

@@ -23,6 +23,16 @@ export function routeWarnings(routes: readonly ApiRoute[]): readonly string[] {
   return [...new Set(routes.flatMap(({ Problem }) => Problem ?? []))];
 }
 
+/** Names the DNS record of each wildcard, unless the wildcard's problem has it already. */
+export function describeDnsRecords(routes: readonly ApiRoute[]): readonly string[] {
+  const records = routes.flatMap(({ DnsRecord, Problem = '' }) =>
+    DnsRecord === undefined || Problem.includes(DnsRecord) ? [] : DnsRecord,
+  );
+  return [...new Set(records)].map(
+    (record) => `A wildcard's certificate depends on port 53 of the proxy nodes, and on the DNS record "${record}"`,
+  );
+}
+
 export function describeAccess({ Protections, Rate }: ApiRoute): string {
   const access = Protections.join(', ') || 'open';
   return Rate === undefined ? access : `${access}, ${formatRate(Rate)}`;

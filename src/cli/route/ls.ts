@@ -4,6 +4,7 @@ import {
   answersText,
   certificateText,
   describeAccess,
+  describeDnsRecords,
   routeWarnings,
   targetText,
   tasksText,
@@ -26,9 +27,9 @@ export function define(command: Command, ctx: Context): void {
         ...options,
         spare: ['TARGET'],
       });
-      const waits = warnOfWaitingRedirects(sorted);
-      if (options.format === undefined)
-        printWarnings(ctx, { Warnings: [...Warnings, ...routeWarnings(sorted), ...waits] });
+      if (options.format !== undefined) return;
+      for (const line of describeDnsRecords(sorted)) ctx.stderr.write(`${line}\n`);
+      printWarnings(ctx, { Warnings: [...Warnings, ...routeWarnings(sorted), ...warnOfWaitingRedirects(sorted)] });
     });
 }
 
@@ -48,6 +49,7 @@ function columns(now: number): Column<ApiRoute>[] {
     column('Answers', answersText),
     column('Certificate', (route) => certificateText(route, now)),
     column('ErrorPage', ({ ErrorPage = '' }) => ErrorPage, false),
+    column('DnsRecord', ({ DnsRecord = '' }) => DnsRecord, false),
     column('Problem', ({ Problem = '' }) => Problem, false),
   ];
 }

@@ -8,6 +8,7 @@ import { asList, isRecord } from '../../lib/record.ts';
 import { printable } from '../../lib/text.ts';
 import type { Order } from '../../model/routes/certificate.ts';
 import type { ExternalAccount } from '../../model/routes/routing.ts';
+import { isWildcard } from '../../model/routes/wildcard.ts';
 import { renewalId, siteRequest } from '../../pki/site.ts';
 import type { WebAnswer, WebRequest } from '../internet.ts';
 
@@ -57,6 +58,8 @@ export interface AcmeOptions {
 export interface Progress {
   readonly chainPem?: string;
   readonly reached?: 'challenged' | 'finalized';
+  /** The text that the proxies must have in DNS before the challenge can start. */
+  readonly dnsValue?: string;
   readonly retryAfter?: string | undefined;
   /** What the CA says has gone wrong, though the order is still open. */
   readonly reason?: string | undefined;
@@ -124,7 +127,8 @@ export class AcmeClient {
   }
 
   /** Takes the next step of an order. The last step returns the certificate chain. */
-  async advance(account: string, host: string, { url, keyPem, isChallenged, finalizedAt }: Order): Promise<Progress> {
+  async advance(account: string, host: string, stored: Order): Promise<Progress> {
+    const { url, keyPem, dns, isChallenged, finalizedAt } = stored;
     const order = await this.#post(account, url);
     const { status, certificate, finalize, authorizations, error } = jsonOf(order);
     const isFinalized = finalizedAt !== undefined;
@@ -137,14 +141,19 @@ export class AcmeClient {
       return { ...waiting(await this.#post(account, finalize, { csr })), reached: 'finalized' };
     }
     const authorization = await this.#post(account, asList(authorizations)[0]);
+    const wanted = isWildcard(host) ? 'dns-01' : 'http-01';
     const challenge = asList(jsonOf(authorization)['challenges'])
       .map(objectOf)
-      .find(({ type }) => type === 'http-01');
+      .find(({ type }) => type === wanted);
     const problem = challenge?.['error'] ?? error;
     if (status !== 'pending' || challenge?.['status'] === 'invalid')
       throw new AcmeRefusal(problem ?? { detail: 'the order has expired' });
     if (jsonOf(authorization)['status'] === 'valid') return {};
-    if (challenge === undefined) throw new AcmeRefusal({ detail: 'no HTTP-01 challenge is offered' });
+    if (challenge === undefined) throw new AcmeRefusal({ detail: `no ${wanted.toUpperCase()} challenge is offered` });
+    if (wanted === 'dns-01') {
+      const dnsValue = computeDnsValue(String(challenge['token']), thumbprintOf(this.#options.keyPem));
+      if (dnsValue !== dns?.value) return { dnsValue };
+    }
     // step-ca leaves a failed challenge pending, and tries again only when it is asked to.
     const isDue = challenge['status'] === 'pending' && (!isChallenged || isRecord(challenge['error']));
     return isDue ? this.#challenge(account, challenge['url']) : waiting(authorization, problem);
@@ -222,6 +231,11 @@ export function thumbprintOf(keyPem: string): string {
   return createHash('sha256')
     .update(JSON.stringify(jwkOf(keyPem)))
     .digest('base64url');
+}
+
+/** Returns the TXT record that answers a DNS-01 challenge (RFC 8555 §8.4). */
+function computeDnsValue(token: string, thumbprint: string): string {
+  return createHash('sha256').update(`${token}.${thumbprint}`).digest('base64url');
 }
 
 /** Returns the public key as a JWK. The thumbprint depends on the order of the fields. */

@@ -7,12 +7,14 @@ import { SerialQueue } from '../../lib/serial-queue.ts';
 import { type AcmeAccount, acmeAccountId, type Certificate, type Order } from '../../model/routes/certificate.ts';
 import { externalAccountIn } from '../../model/routes/routing.ts';
 import { routeSettings, whyNotOrdered } from '../../model/routes/settings.ts';
+import { isWildcard } from '../../model/routes/wildcard.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { generateKey } from '../../pki/certificate.ts';
 import { readSite } from '../../pki/site.ts';
 import type { Internet } from '../internet.ts';
 import type { Store } from '../store/port.ts';
 import { AcmeClient, AcmeRefusal, type Progress } from './acme.ts';
+import { isAnswered, whyUndelegated } from './delegation.ts';
 import { whyUnreached } from './reach.ts';
 import { type Patch, patch } from './records.ts';
 import {
@@ -38,6 +40,13 @@ const unreachedDelayMs = 15 * 60_000;
  * still be starting.
  */
 const startingMs = 10_000;
+/** How long the proxies get to open port 53, before the leader asks them. */
+const openingMs = 2_000;
+/**
+ * How long a challenge waits for its value to show in DNS. It then starts anyway, because some
+ * networks cannot reach their own address.
+ */
+const unseenValueMs = 30_000;
 const checkLimitMs = 10_000;
 const requestLimitMs = 90_000;
 /**
@@ -96,9 +105,11 @@ export class Orders {
   readonly #options: OrderOptions;
   /** Serializes the work on the ACME account, which all hosts share. */
   readonly #accountWork = new SerialQueue();
+  readonly #startedAt: number;
 
   constructor(options: OrderOptions) {
     this.#options = options;
+    this.#startedAt = options.clock.now();
   }
 
   /** Returns the host's next step and its time. Undefined: nothing can be done. */
@@ -106,6 +117,8 @@ export class Orders {
     const { host, record, settings } = site;
     const now = this.#options.clock.now();
     const error = whyNotOrdered(host, settings.directory);
+    const needsDns = isWildcard(host) && error === undefined && needsCertificate(site, now);
+    if (needsDns !== (record.isDnsOpen ?? false)) return { at: 0, take: () => this.#switchDns(site, needsDns) };
     if (error !== undefined)
       return error === record.error
         ? undefined
@@ -114,12 +127,13 @@ export class Orders {
     const retry = stored?.settings === settings.key && stored.at <= now + waitMaxMs ? stored : { at: 0, earliest: 0 };
     if (order?.directory === settings.directory)
       return { at: retry.at, take: () => this.#attempt(site, () => this.#advance(site, order)) };
-    if (issued === undefined || lacksCertificate(record, settings.directory, now)) {
-      // A host that did not lead here is checked without the back-off, which is needless once the
-      // user has corrected DNS.
-      const at = record.unreached === undefined ? retry.at : retry.earliest;
-      return { at, take: () => this.#checkAndOrder(site, retry.at) };
-    }
+    // A host that did not lead here is checked without the back-off, which is needless once the
+    // user has corrected DNS.
+    const checkAt = record.unreached === undefined ? retry.at : retry.earliest;
+    if (issued === undefined || lacksCertificate(record, settings.directory, now))
+      return { at: checkAt, take: () => this.#checkAndOrder(site, retry.at) };
+    // No visitor uses a wildcard's record and port, so only a check shows that one is gone.
+    if (needsDns) return { at: checkAt, take: () => this.#checkAndOrder(site, retry.at, issued.chainPem) };
     const askAt = advice === undefined || advice.askAt > now + dayMs ? 0 : advice.askAt;
     if (askAt < renewAt && now < renewAt) return { at: askAt, take: () => this.#askForWindow(site, issued.chainPem) };
     return {
@@ -128,10 +142,19 @@ export class Orders {
     };
   }
 
-  async #checkAndOrder(site: Site, retryAt: number): Promise<number> {
-    const { internet, clock } = this.#options;
+  /** Tells the proxies to answer for a wildcard's challenge name, or to stop that. */
+  async #switchDns(site: Site, isOpen: boolean): Promise<number> {
+    await this.#write(site, { isDnsOpen: isOpen || undefined, unreached: undefined });
+    return isOpen ? openingMs : 0;
+  }
+
+  async #checkAndOrder(site: Site, retryAt: number, replacedPem?: string): Promise<number> {
+    const { internet, clock, random } = this.#options;
+    const { host, account } = site;
     const miss = await this.#limited(checkLimitMs, (signal) =>
-      whyUnreached(internet, site.host, site.account.thumbprint, signal),
+      isWildcard(host)
+        ? whyUndelegated({ internet, random, host, expected: account.thumbprint }, signal)
+        : whyUnreached(internet, host, account.thumbprint, signal),
     );
     const now = clock.now();
     const since = Math.min(site.record.unreached?.since ?? now, now);
@@ -141,7 +164,7 @@ export class Orders {
     };
     await this.#write(site, { unreached });
     if (unreached !== undefined && now < Math.max(since + unreachedDelayMs, retryAt)) return pollMs(now - since);
-    return this.#attempt(site, () => this.#order(site));
+    return this.#attempt(site, () => this.#order(site, replacedPem));
   }
 
   async #order(site: Site, replacedPem?: string): Promise<number> {
@@ -162,6 +185,7 @@ export class Orders {
 
   async #advance(site: Site, order: Order): Promise<number> {
     const { clock } = this.#options;
+    if (await this.#awaitsValue(site, order)) return pollMs(0);
     const client = this.#client(site);
     const account = await this.#accountWork.run(() => this.#register(client, site));
     const progress = await client.advance(account, site.host, order).catch((error: unknown): Progress => {
@@ -174,16 +198,31 @@ export class Orders {
     const cleared = { order: undefined, error: undefined, unreached: undefined, isExpiring: undefined };
     return this.#write(site, {
       ...cleared,
+      isDnsOpen: undefined,
       issued,
       origin: order.directory,
       ...firstSchedule(issued, site.settings.key, now),
     });
   }
 
-  async #keepOpen(site: Site, before: Order, { reached, reason, retryAfter }: Progress): Promise<number> {
+  /**
+   * Whether a wildcard's challenge has to wait for its value to reach a proxy. One proxy is enough,
+   * since the others refuse the CA's query. A new leader waits anew, as it may be the first to send
+   * the value.
+   */
+  async #awaitsValue({ host }: Site, { dns, isChallenged, finalizedAt }: Order): Promise<boolean> {
+    const { internet, clock, random } = this.#options;
+    if (dns === undefined || isChallenged || finalizedAt !== undefined) return false;
+    if (Math.abs(clock.now() - Math.max(dns.at, this.#startedAt)) >= unseenValueMs) return false;
+    const trial = { internet, random, host, expected: dns.value };
+    return !(await this.#limited(checkLimitMs, (signal) => isAnswered(trial, signal).catch(() => false)));
+  }
+
+  async #keepOpen(site: Site, before: Order, { reached, dnsValue, reason, retryAfter }: Progress): Promise<number> {
     const now = this.#options.clock.now();
     const order: Order = {
       ...before,
+      ...(dnsValue !== undefined && { dns: { value: dnsValue, at: now } }),
       ...(reached === 'challenged' && { isChallenged: true }),
       ...(reached === 'finalized' && { finalizedAt: before.finalizedAt ?? now }),
     };
@@ -292,6 +331,12 @@ export class Orders {
       signal.removeEventListener('abort', abort);
     }
   }
+}
+
+/** Whether the host waits for its first certificate from this CA, or for a renewal that is due. */
+function needsCertificate({ record, settings: { directory } }: Site, now: number): boolean {
+  const { order, renewAt = 0 } = record;
+  return order?.directory === directory || lacksCertificate(record, directory, now) || renewAt <= now;
 }
 
 function ageOf({ at, finalizedAt = at }: Order, now: number): number {

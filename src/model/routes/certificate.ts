@@ -43,6 +43,8 @@ export interface Certificate extends StoreObject {
   };
   /** The host does not lead to the proxy, as far as the leader can see. */
   readonly unreached?: { readonly since: number; readonly reason?: string };
+  /** A wildcard needs its first or its next certificate, so the proxies listen on port 53. */
+  readonly isDnsOpen?: true;
   /** Less than a sixth of the certificate's lifetime is left. */
   readonly isExpiring?: true;
   readonly account?: AcmeAccount;
@@ -53,6 +55,8 @@ export interface Order {
   readonly keyPem: string;
   readonly directory: string;
   readonly at: number;
+  /** The text that the CA expects in DNS for a wildcard, and when it was stored. */
+  readonly dns?: { readonly value: string; readonly at: number };
   /** The CA was asked to validate. Let's Encrypt does not show that, and counts each request. */
   readonly isChallenged?: true;
   /** From this time on, the CA is signing or has signed. */

@@ -6,6 +6,7 @@ import type { Labels } from '../spec.ts';
 import { parseConstraint } from '../values/constraint.ts';
 import { type LabelValue, label, list, trueOrFalse } from '../values/label.ts';
 import { block, within } from '../values/parse.ts';
+import { stripWildcard } from './wildcard.ts';
 
 export const letsEncrypt = 'https://acme-v02.api.letsencrypt.org/directory';
 const trustedProxiesMax = 256;
@@ -41,9 +42,9 @@ const otherSources = 'use "tls: internal", or "certificate" with a secret of you
  * signs private names.
  */
 export function whyNoCaSigns(host: string, directory: string): string | undefined {
-  if (host.startsWith('*')) return `a wildcard cannot be ordered over HTTP: ${otherSources}`;
+  const name = stripWildcard(host);
   const isPrivate =
-    !host.includes('.') || /\.(internal|local|localdomain|test|invalid|lan|home|corp|arpa|\d+)$/.test(host);
+    !name.includes('.') || /\.(internal|local|localdomain|test|invalid|lan|home|corp|arpa|\d+)$/.test(name);
   return isPrivate && directory === letsEncrypt ? `Let's Encrypt signs only public names: ${otherSources}` : undefined;
 }
 

@@ -26,6 +26,7 @@ export interface DriverParts {
   readonly names: DriverPart;
   readonly tunnel?: TunnelPart;
   readonly proxy?: DriverPart & RouteProxy & { answers(): Promise<RouteAnswers> };
+  readonly challenges?: DriverPart;
 }
 
 export interface SyncOutcome {
@@ -88,7 +89,7 @@ export class AllParts {
   }
 
   async sync(desired: Desired, full: boolean): Promise<SyncOutcome> {
-    const { host, overlay, names, proxy, tunnel } = this.#parts;
+    const { host, overlay, names, proxy, challenges, tunnel } = this.#parts;
     const problems: NetworkProblem[] = [];
     let hasFailed = false;
     const attempt = async (what: string, part: Pick<DriverPart, 'sync'>) => {
@@ -120,6 +121,7 @@ export class AllParts {
     const report = tunnel?.report();
     const isStepTaken = !hasFailed && overlay.isBehind !== true;
     await Promise.all([attempt('names', names), proxy && attempt('routes', proxy)]);
+    if (challenges !== undefined) await attempt('challenges of wildcards', challenges);
     const parts = this.#lastFirst();
     return {
       problems,
@@ -142,8 +144,8 @@ export class AllParts {
   }
 
   async close(): Promise<void> {
-    const { host, overlay, names, proxy, tunnel } = this.#parts;
-    for (const part of [host, overlay, names, proxy, tunnel]) await part?.close();
+    const { host, overlay, names, proxy, challenges, tunnel } = this.#parts;
+    for (const part of [host, overlay, names, proxy, challenges, tunnel]) await part?.close();
   }
 
   async destroy(): Promise<void> {
@@ -153,8 +155,8 @@ export class AllParts {
   }
 
   #lastFirst(): readonly DriverPart[] {
-    const { host, overlay, names, proxy } = this.#parts;
-    return [proxy, names, overlay, host, this.#namespaces].filter((part) => part !== undefined);
+    const { host, overlay, names, proxy, challenges } = this.#parts;
+    return [challenges, proxy, names, overlay, host, this.#namespaces].filter((part) => part !== undefined);
   }
 }
 

@@ -27,6 +27,7 @@ import type { PortConfig } from '../../model/spec.ts';
 import { contains, parseBlock } from '../../model/values/ip.ts';
 import { AllParts, type DriverParts } from './all-parts.ts';
 import { Batches, type Call } from './batches.ts';
+import { ChallengePart } from './challenges/index.ts';
 import { checkPort } from './check-port.ts';
 import { createNamesPart } from './dns/index.ts';
 import { containerSysctls } from './host/gateway-link.ts';
@@ -85,6 +86,7 @@ export function createNetworkDriver(options: NetworkDriverOptions): NetworkDrive
     names: createNamesPart({ ...names, again, ...defined({ command: namesCommand }) }),
     tunnel: new Tunnel({ stateDir, clock, random, again }),
     proxy: new ProxyPart({ stateDir, clock, log: log.part('proxy'), again, pastFolder: options.pastFolder }),
+    challenges: new ChallengePart({ clock, log: log.part('challenges'), again: () => again(false) }),
   }));
 }
 

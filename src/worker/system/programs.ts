@@ -140,6 +140,7 @@ export const programs: readonly Program[] = [
   { name: 'tcpdump', package: 'tcpdump', use: 'test', without: 'tests cannot see what crosses between hosts' },
   { name: 'pebble', package: 'pebble', use: 'test', without: 'no real CA issues certificates' },
   { name: 'pebble-challtestsrv', package: 'pebble', use: 'test', without: 'that CA resolves no names' },
+  { name: 'unbound', package: 'unbound', use: 'test', without: 'no real resolver asks for a wildcard' },
   { name: 'curl', package: 'curl', use: 'test', without: 'tests cannot ask published ports' },
   { name: 'rsyslogd', package: 'rsyslog', use: 'test', without: 'no real server reads what nodes send' },
   { name: 'pgrep', package: 'procps', use: 'test', without: 'tests cannot look at processes' },

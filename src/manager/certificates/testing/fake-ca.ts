@@ -1,6 +1,7 @@
 /** An ACME server on a virtual clock, and the hosts that it validates. It checks no signature. */
 import { createHash, createPrivateKey, X509Certificate } from 'node:crypto';
 import type { Clock } from '../../../lib/clock.ts';
+import { type DnsChallenge, isWildcard } from '../../../model/routes/wildcard.ts';
 import { requestKey } from '../../../pki/certificate.ts';
 import { asn1, extension, pem, sequence } from '../../../pki/der.ts';
 import { holderOf, issue } from '../../../pki/issue.ts';
@@ -31,6 +32,8 @@ export class FakeCa implements Internet {
   readonly requests: (WebRequest & { readonly at: number })[] = [];
   /** Hosts that lead to another server. */
   readonly elsewhere = new Set<string>();
+  /** Returns what the proxies have for a wildcard. Undefined: they do not answer on port 53. */
+  dnsChallenge: (host: string) => DnsChallenge | undefined = () => undefined;
   /** Returns an order's renewal window. Absent: the CA offers no renewal information. */
   window: ((order: Order) => { start: number; end: number }) | undefined;
   /** Lets a test answer a request in place of the CA, or throw. */
@@ -61,6 +64,14 @@ export class FakeCa implements Internet {
 
   async addresses(host: string): Promise<readonly string[]> {
     return this.elsewhere.has(host) ? ['2001:db8::7', '192.0.2.7'] : ['192.0.2.1'];
+  }
+
+  async texts(name: string): Promise<readonly string[]> {
+    const host = name.replace(/^.*_acme-challenge/, '*');
+    if (this.elsewhere.has(host)) return [];
+    const challenge = this.dnsChallenge(host);
+    if (challenge === undefined) throw new Error('ESERVFAIL');
+    return [this.#proxyThumbprint(host), challenge.value].filter((text) => text !== undefined);
   }
 
   async send(request: WebRequest): Promise<WebAnswer> {
@@ -128,8 +139,10 @@ export class FakeCa implements Internet {
       if (status !== 'ready') return answer(403, { type: 'orderNotReady' });
       Object.assign(order, { status: 'valid', chainPem: this.#sign(host, csr), signedAt: now });
     }
-    if (kind === 'authorization')
-      return answer(200, { challenges: [{ type: 'http-01', url: urlOf('challenge'), status, error }] });
+    if (kind === 'authorization') {
+      const type = isWildcard(host) ? 'dns-01' : 'http-01';
+      return answer(200, { challenges: [{ type, token: `t${order.at}`, url: urlOf('challenge'), status, error }] });
+    }
     return answer(200, {
       status: order.status,
       authorizations: [urlOf('authorization')],
@@ -148,7 +161,11 @@ export class FakeCa implements Internet {
 
   #validate(order: Order): void {
     const { host } = order;
-    const isValid = !this.elsewhere.has(host) && this.#proxyThumbprint(host) === this.#thumbprint;
+    const value = createHash('sha256').update(`t${order.at}.${this.#thumbprint}`).digest('base64url');
+    const isAnswered = isWildcard(host)
+      ? this.dnsChallenge(host)?.value === value
+      : this.#proxyThumbprint(host) === this.#thumbprint;
+    const isValid = !this.elsewhere.has(host) && isAnswered;
     order.error = isValid ? undefined : { detail: `Invalid response from http://${host}: 404` };
     if (isValid) order.status = 'ready';
     else if (this.habits === 'boulder') order.status = 'invalid';

@@ -156,6 +156,12 @@ export function pointerData(name: string): Rdata | undefined {
   return data.length > 255 ? undefined : { type: recordType.ptr, data };
 }
 
+/** Encodes a text of at most 255 bytes as the data of a TXT record. */
+export function textData(text: string): Rdata {
+  const bytes = Buffer.from(text);
+  return { type: recordType.txt, data: Buffer.concat([Buffer.of(bytes.length), bytes]) };
+}
+
 /** Whether the packet answers the question that was asked with this id. */
 export function answers(packet: Buffer, id: number, question: Buffer): boolean {
   if (packet.length < headerBytes + question.length || packet.readUInt16BE(0) !== id) return false;
@@ -177,6 +183,13 @@ export function rcodeOf(packet: Buffer): number {
 export function withId(packet: Buffer, id: number): Buffer {
   const copy = Buffer.from(packet);
   copy.writeUInt16BE(id, 0);
+  return copy;
+}
+
+/** Returns the answer as that of a server which resolves no names for others. */
+export function withoutRecursion(packet: Buffer): Buffer {
+  const copy = Buffer.from(packet);
+  copy.writeUInt16BE(packet.readUInt16BE(2) & ~flag.recursion, 2);
   return copy;
 }
 

@@ -5,6 +5,7 @@ import { tunnelPort } from '../../../../model/networks/data-path.ts';
 import { encryptedPort, type NetworkState, type SelfRecord } from '../../../../model/networks/network.ts';
 import type { NetworkProblem } from '../../../../model/node.ts';
 import { proxyPorts } from '../../../../model/routes/proxy.ts';
+import { challengePort, isWildcard } from '../../../../model/routes/wildcard.ts';
 import { canonicalAddress } from '../../../../model/values/ip.ts';
 import type { Underlay } from '../../kernel/read.ts';
 import { tunnelLink, tunnelPrefix } from '../../kernel/tunnel-link.ts';
@@ -106,13 +107,21 @@ function linkNeeds({ gatewaySubnet }: SelfRecord, { device = 'lo', uplink = devi
 function routeNeeds({ sites }: NetworkState, { device = 'lo', uplink = device }: Underlay): readonly Need[] {
   if (sites === undefined) return [];
   const hasTls = [...sites.values()].some(({ routes }) => routes.some(({ secure }) => secure));
-  return [proxyPorts.http, ...(hasTls ? [proxyPorts.https] : [])].map((port) => ({
+  const needPort = (protocol: 'tcp' | 'udp', port: number, effect: string): Need => ({
     ...({ kind: 'port', family: 'ipv4', hook: 'input' } as const),
     traffic: 'routes',
-    what: `tcp/${port}, so clients cannot reach the routes on this node`,
-    openings: [{ name: 'routes', protocol: 'tcp', port }],
-    packets: [[device, uplink].map((from) => ({ ...first, family: 'ipv4', protocol: 'tcp', from, port: `${port}` }))],
-  }));
+    what: `${protocol}/${port}, so ${effect}`,
+    openings: [{ name: 'routes', protocol, port }],
+    packets: [[device, uplink].map((from) => ({ ...first, family: 'ipv4', protocol, from, port: `${port}` }))],
+  });
+  const web = [proxyPorts.http, ...(hasTls ? [proxyPorts.https] : [])].map((port) =>
+    needPort('tcp', port, 'clients cannot reach the routes on this node'),
+  );
+  // The need lasts between renewals, so that a closed port is known before the next one.
+  const wildcard = [...sites.values()].find(({ host, thumbprint }) => isWildcard(host) && thumbprint !== undefined);
+  if (wildcard === undefined) return web;
+  const effect = `the CA cannot ask this node for the certificate of ${wildcard.host}`;
+  return [...web, needPort('udp', challengePort, effect), needPort('tcp', challengePort, effect)];
 }
 
 function nodeNeeds(self: SelfRecord, state: NetworkState, underlay: Underlay): readonly Need[] {
