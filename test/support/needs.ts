@@ -25,7 +25,8 @@ const filesByProgram: Readonly<Record<string, readonly string[]>> = {
     'apps/*',
   ],
   faketime: ['e2e/wrong-clock'],
-  pebble: ['contract/acme', 'e2e/https', tutorials, 'apps/limited-access'],
+  pebble: ['contract/acme', 'e2e/{https,wildcard}', tutorials, 'apps/limited-access'],
+  unbound: ['e2e/wildcard'],
   tcpdump: ['e2e/{addresses,data-path,upgrade}', 'apps/changes'],
   'wireguard-go': [
     'contract/host-network-{firewalls,tunnel}',

@@ -12,8 +12,17 @@ import { until } from '../e2e/hosts.ts';
 
 const hmacKey = Buffer.from('the key of an external account for tests').toString('base64url');
 
-/** It listens on `address`, and validates on `httpPort`. Only names that `point` gave resolve. */
-export async function startPebble(dir: string, address: string, httpPort = 80) {
+interface Renewals {
+  /** `ADDRESS:PORT` of the resolver that Pebble asks in place of its own DNS server. */
+  readonly resolver: string;
+  readonly lifeSeconds: number;
+}
+
+/**
+ * It listens on `address`, and validates on `httpPort`. Only names that `point` gave resolve. With
+ * `renewals`, certificates are short-lived, and each order is validated anew.
+ */
+export async function startPebble(dir: string, address: string, httpPort = 80, renewals?: Renewals) {
   const listen = async () => `${address}:${await freePort()}`;
   const [acme, management, dns, dnsManagement] = [await listen(), await listen(), await listen(), await listen()];
   const file = (name: string, text: string) => {
@@ -29,17 +38,19 @@ export async function startPebble(dir: string, address: string, httpPort = 80) {
     certificate: file('pebble.pem', own.chainPem),
     privateKey: file('pebble.key', own.keyPem),
     httpPort,
+    certificateValidityPeriod: renewals?.lifeSeconds,
     externalAccountBindingRequired: true,
     externalAccountMACKeys: { tester: hmacKey },
   };
   const off = ['http01', 'https01', 'tlsalpn01', 'defaultIPv4', 'defaultIPv6'].map((name) => `-${name}=`);
   // Each validation sleeps for up to two seconds.
   const env = { PATH: process.env['PATH'], PEBBLE_VA_SLEEPTIME: '3', PEBBLE_WFE_NONCEREJECT: '15' };
+  const resolver = renewals?.resolver ?? dns;
   const children = [
     // The folder in its name lets test hosts find what a killed run left.
     spawn('pebble-challtestsrv', ['-dns01', dns, '-management', dnsManagement, ...off], { argv0: join(dir, 'dns') }),
-    spawn('pebble', ['-strict', '-dnsserver', dns, '-config', file('pebble.json', JSON.stringify({ pebble }))], {
-      env,
+    spawn('pebble', ['-strict', '-dnsserver', resolver, '-config', file('pebble.json', JSON.stringify({ pebble }))], {
+      env: { ...env, ...(renewals && { PEBBLE_AUTHZREUSE: '0' }) },
     }),
   ];
   let log = '';
@@ -60,6 +71,7 @@ export async function startPebble(dir: string, address: string, httpPort = 80) {
     /** From version 2.6 on. */
     hasRenewalInfo: (await get(directory)).includes('renewalInfo'),
     issued: () => log.split('Issued certificate serial').length - 1,
+    validations: () => log.split('set VALID by completed challenge').length - 1,
     orders: () => log.split('Added order').length - 1,
     async point(host: string, ...addresses: string[]) {
       for (const action of ['clear-a', 'add-a'])
