@@ -97,6 +97,12 @@ function ports(): readonly string[] {
       'HTTP and HTTPS, while there is a route',
       '`update --route-nodes`',
     ],
+    [
+      'udp/53, tcp/53',
+      'the CA to the nodes that serve routes',
+      "DNS, while a wildcard's certificate is issued or renewed",
+      '`update --route-nodes`',
+    ],
     [tcp(apiAddr), 'clients to managers', 'The API over TLS; off by default', '`--api-addr`'],
     [tcp(metricsAddr), 'Prometheus to every node', 'Metrics; off by default', '`--metrics-addr`'],
     [
