@@ -11,8 +11,8 @@ export interface Internet {
   /** Resolves a host name to its IPv4 and IPv6 addresses. Fails if the host has no address. */
   addresses(host: string): Promise<readonly string[]>;
   /**
-   * Resolves a name to its TXT records. The list is empty if a name server says that there are none.
-   * Fails if no name server answers.
+   * Resolves a name to its TXT records. The list is empty if a name server says that there are
+   * none. Fails if no name server answers.
    */
   texts(name: string, signal: AbortSignal): Promise<readonly string[]>;
   /** Returns the restic repository that `env` names. Absent: no backups are made. */
