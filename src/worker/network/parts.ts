@@ -6,7 +6,7 @@
  * - `overlay/`: a namespace for each overlay network, and macvlan and ipvlan links.
  * - `dns/`: the names that containers ask 127.0.0.11 for, answered by a process of its own.
  * - `proxy/`: HAProxy, which serves the routes.
- * - `challenges/`: port 53, on which a proxy node answers the CA for wildcards.
+ * - `dns/challenges/`: port 53, on which a proxy node answers the CA for wildcards.
  * - `tunnel/`: WireGuard under the VXLAN of the first two.
  * - `namespaces.ts`: the network namespaces of tasks.
  */

@@ -2,10 +2,10 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import * as fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
-import { silentLog } from '../../../lib/log.ts';
-import { freePort } from '../../../lib/testing/free-port.ts';
-import { VirtualClock } from '../../../lib/testing/virtual-clock.ts';
-import { ask, exchangeTcp, question, read } from '../dns/testing/state.ts';
+import { silentLog } from '../../../../lib/log.ts';
+import { freePort } from '../../../../lib/testing/free-port.ts';
+import { VirtualClock } from '../../../../lib/testing/virtual-clock.ts';
+import { ask, exchangeTcp, question, read } from '../testing/state.ts';
 import { answerPacket, collectChallenges } from './answer.ts';
 import { ChallengePart, challengeLimits } from './index.ts';
 

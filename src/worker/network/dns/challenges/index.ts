@@ -3,15 +3,15 @@
  * design/certificates.md.
  */
 import { networkInterfaces } from 'node:os';
-import type { Cancel, Clock } from '../../../lib/clock.ts';
-import { messageOf } from '../../../lib/errors.ts';
-import type { Log } from '../../../lib/log.ts';
-import type { SelfRecord } from '../../../model/networks/network.ts';
-import type { NetworkProblem } from '../../../model/objects.ts';
-import { challengePort } from '../../../model/routes/wildcard.ts';
-import { contains, parseBlock } from '../../../model/values/ip.ts';
-import { DnsSockets, type TcpLimits } from '../dns/sockets.ts';
-import type { Desired, DriverPart, Failures } from '../parts.ts';
+import type { Cancel, Clock } from '../../../../lib/clock.ts';
+import { messageOf } from '../../../../lib/errors.ts';
+import type { Log } from '../../../../lib/log.ts';
+import type { SelfRecord } from '../../../../model/networks/network.ts';
+import type { NetworkProblem } from '../../../../model/objects.ts';
+import { challengePort } from '../../../../model/routes/wildcard.ts';
+import { contains, parseBlock } from '../../../../model/values/ip.ts';
+import type { Desired, DriverPart, Failures } from '../../parts.ts';
+import { DnsSockets, type TcpLimits } from '../sockets.ts';
 import { answerPacket, type Challenges, collectChallenges } from './answer.ts';
 
 /** Anybody can connect, and the daemon has other work. A resolver asks a few questions at most. */

@@ -1,6 +1,6 @@
 /** What a proxy node answers on port 53: the challenges of wildcards, and nothing else. Pure. */
-import type { SiteRecord } from '../../../model/routes/proxy.ts';
-import { formatChallengeName, readTrialName } from '../../../model/routes/wildcard.ts';
+import type { SiteRecord } from '../../../../model/routes/proxy.ts';
+import { formatChallengeName, readTrialName } from '../../../../model/routes/wildcard.ts';
 import {
   type Query,
   type Reply,
@@ -11,7 +11,7 @@ import {
   withoutRecursion,
   writeRefusal,
   writeReply,
-} from '../dns/message.ts';
+} from '../message.ts';
 
 /** The sites that wait for a certificate, by their challenge name. */
 export type Challenges = ReadonlyMap<string, SiteRecord>;
