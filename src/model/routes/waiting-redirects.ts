@@ -84,7 +84,11 @@ function listEarlierRoutes(view: ClusterView, service: Service, host: string): r
 }
 
 /** Whether a host without TLS would begin to ask for a password. */
-function wouldExposePassword(view: ClusterView, { service, route }: ServiceRoute, targets: readonly ServiceRoute[]) {
+function wouldExposePassword(
+  view: ClusterView,
+  { service, route }: ServiceRoute,
+  targets: readonly ServiceRoute[],
+): boolean {
   if (route.tls !== 'off' || targets.every((one) => one.route.auth === undefined)) return false;
   return listEarlierRoutes(view, service, route.host).every(({ auth }) => auth === undefined);
 }
