@@ -22,7 +22,10 @@ export interface MeshOptions {
 const retryMs = 2_000;
 
 export class Mesh implements NetworkStateDriver {
-  readonly proxy = new DevProxy(() => this.#state);
+  readonly proxy = new DevProxy(
+    () => this.#state,
+    () => this.#options.clock.now(),
+  );
   readonly #options: MeshOptions;
   readonly #listening = new Set<number>();
   #state: NetworkState = emptyNetworkState;

@@ -55,6 +55,7 @@ function findLocation(route: SiteRoute, asked: string, port: number | undefined)
 
 export class DevProxy {
   readonly #state: () => NetworkState;
+  readonly #now: () => number;
   /**
    * The answers of each route. A route that has changed is another object, so its counts begin
    * anew.
@@ -63,8 +64,9 @@ export class DevProxy {
   /** By route and client. */
   readonly #visits = new WeakMap<SiteRoute, Map<string, Visits>>();
 
-  constructor(state: () => NetworkState) {
+  constructor(state: () => NetworkState, now: () => number) {
     this.#state = state;
+    this.#now = now;
   }
 
   /** Answers the request. Returns false if this node has no route for it. */
@@ -115,7 +117,7 @@ export class DevProxy {
     if (location !== undefined)
       return void response.writeHead(308, { 'cache-control': 'no-cache', ...response.getHeaders(), location }).end();
     const visits = this.#getVisits(route, client);
-    const waitSeconds = visits.admit(Date.now(), route.rate, headers.authorization !== undefined);
+    const waitSeconds = visits.admit(this.#now(), route.rate, headers.authorization !== undefined);
     if (waitSeconds > 0)
       return void response.writeHead(429, { 'retry-after': String(waitSeconds) }).end('Too many requests.\n');
     if (credentials !== undefined && !visits.logIn(credentials, headers.authorization))
