@@ -35,7 +35,7 @@ test.each([
   expect(reply.packet.answers.filter(({ ttl }) => ttl > 0)).toEqual([]);
 });
 
-test('no packet throws, or gets more than two short texts beyond its own size', () => {
+test('no packet throws, or gets more than two short texts beyond its own size', async () => {
   const valid = question(`tscluster-7.${name}`, 'TXT', {
     additionals: [{ type: 'OPT', name: '.', udpPayloadSize: 4096 }],
   });
@@ -44,13 +44,16 @@ test('no packet throws, or gets more than two short texts beyond its own size', 
     for (const [at, byte] of edits) packet[at] = byte;
     return packet;
   });
-  const packets = fc.oneof(damaged, fc.uint8Array({ maxLength: 600 }).map(Buffer.from));
-  const isModest = (packet: Buffer) => {
+  const packets = fc.oneof(
+    damaged,
+    fc.uint8Array({ maxLength: 600 }).map((bytes) => Buffer.from(bytes)),
+  );
+  const isModest = (packet: Buffer): boolean => {
     const answer = answerPacket(challenges, packet);
     // An answer to an answer could loop between two servers.
     return answer === undefined || (answer.length <= packet.length + 112 && !answerPacket(challenges, answer));
   };
-  fc.assert(fc.property(packets, isModest), { seed: 1, numRuns: 3_000 });
+  await fc.assert(fc.property(packets, isModest), { seed: 1, numRuns: 3_000 });
 });
 
 async function start(addresses: string[]) {
