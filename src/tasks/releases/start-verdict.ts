@@ -18,6 +18,7 @@ import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { describeClosedPort, findClosedCause, locateListener } from '../closed-port.ts';
 import { describeFailedStarts, getCrashes, getFailedStarts } from '../failed-starts.ts';
+import { judgeChangedTargets } from '../ports/target-verdict.ts';
 import { isHealthyOn } from '../serving.ts';
 import { slotsOf } from '../slot.ts';
 import { isLive, isOnNode } from '../task.ts';
@@ -25,7 +26,6 @@ import { isUpToDate } from '../up-to-date.ts';
 import { listInterruptedUses } from '../volumes/interrupted-starts.ts';
 import { getChangeTime, hasWorked, listTasks, runsOnce } from './change.ts';
 import { revisedAt } from './migration.ts';
-import { judgeChangedTargets } from './target-verdict.ts';
 import { hasWorked as hasEverServed } from './trial.ts';
 
 /** How long tasks must keep failing. An image may be on its way, pushed beside the deploy. */

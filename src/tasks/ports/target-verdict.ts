@@ -11,11 +11,11 @@ import type { ChangedTarget } from '../../model/services/service.ts';
 import type { StartVerdict } from '../../model/services/start-verdict.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { describeClosedPort, locateListener } from '../closed-port.ts';
+import { listTasks } from '../releases/change.ts';
+import { revisedAt } from '../releases/migration.ts';
+import { findOwnTarget } from '../releases/own-ports.ts';
 import { isHealthyOn } from '../serving.ts';
 import { isUpToDate } from '../up-to-date.ts';
-import { listTasks } from './change.ts';
-import { revisedAt } from './migration.ts';
-import { findOwnTarget } from './own-ports.ts';
 
 /** How long a program gets, by where it listens. One that listens nowhere has its deadline. */
 export interface Patience {

@@ -1,4 +1,4 @@
-/** Judges the ports that a write or a plan changes (`tasks/releases/port-changes.ts`). */
+/** Judges the ports that a write or a plan changes (`tasks/ports/changes.ts`). */
 
 import { invalid } from '../../../lib/errors.ts';
 import { sameSpec } from '../../../model/equal.ts';
@@ -10,9 +10,9 @@ import { withChangedTargets } from '../../../model/services/changed-targets.ts';
 import type { ChangedTarget } from '../../../model/services/service.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { ClusterView } from '../../../model/view.ts';
-import { judgePortChanges, listTargetsToAwait } from '../../../tasks/releases/port-changes.ts';
+import { judgePortChanges, listTargetsToAwait } from '../../../tasks/ports/changes.ts';
 import type { Transaction } from '../../store/port.ts';
-import type { Inquiry } from './inquiry.ts';
+import type { Inquiry } from '../services/inquiry.ts';
 
 interface Update {
   readonly view: ClusterView;
