@@ -107,7 +107,12 @@ const rates = {
   ...fill('cpus memoryBytes receivedBytesPerS sentBytesPerS throttled?', 0.5),
   'disk?': fill('freeBytes totalBytes', 0.5),
 };
-const request = { at, durationMs: 1, status: 200, ...fill('client host method path taskId? reason?', id) };
+const request = {
+  at,
+  ...fill('durationMs bytes? taskMs?', 1),
+  status: 200,
+  ...fill('client host method path taskId? reason? user? userAgent? referrer? requestId?', id),
+};
 const network = {
   ...{ underlay: ip, 'device?': id, dataPathPort: 1, 'hasTunnel?': true, mtu: 1, isEncrypted: true, peerIds: [id] },
   ...{ admit: fill('names forwarding overlay encrypted', [id]), 'unroutedPackets?': 1 },

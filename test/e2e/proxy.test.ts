@@ -4,7 +4,9 @@ import { spawn } from 'node:child_process';
 import { mkdtempSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { lacks } from '../support/ability.ts';
 import { beCalm, formCluster, running } from './cluster.ts';
+import { blocksIn } from './guide.ts';
 import { execute, type Host, Hosts, tscluster } from './hosts.ts';
 import { serveLocalImages, serveWhoami } from './images.ts';
 import { askRoute, underLoad } from './route-load.ts';
@@ -145,6 +147,29 @@ test('a route to a port on which no task listens is pointed out', async () => {
     code: 1,
     stderr: expect.stringContaining('"bad" is not a status'),
   });
+});
+
+test.skipIf(lacks('goaccess'))("GoAccess reads the access log with the manual's command", async () => {
+  const ask = `-sk --noproxy * --resolve ${site}:443:${manager.address} -e https://from.test/a?key=1 https://${site}/counted`;
+  await worker.run('curl', [
+    '-A',
+    'Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0',
+    ...ask.split(' '),
+  ]);
+  await expect.poll(() => ok(`route logs ${site}`)).toContain('/counted');
+  const [{ text }] = blocksIn('docs/logs.md', 'Count your visitors');
+  const script = `cd ${manager.dir}
+    tscluster() { ${process.execPath} ${tscluster} -H unix://${manager.socket} "$@"; }
+    ${text.replace('shop.example.com', site).replace('report.html', 'report.json')}
+    cat report.json`;
+  const { stdout, stderr, code } = await execute('sh', ['-ec', script]);
+  expect(code, stderr).toBe(0);
+  const report = JSON.parse(stdout);
+  const list = (panel: string) => report[panel].data.map(({ data }) => data);
+  expect(report.general).toMatchObject({ failed_requests: 0, bandwidth: expect.toSatisfy((bytes) => bytes > 0) });
+  expect(['requests', 'hosts', 'browsers', 'referring_sites'].map(list)).toEqual(
+    ['/counted', worker.address, 'Firefox', 'from.test'].map((one) => expect.arrayContaining([one])),
+  );
 });
 
 test('allow keeps other clients out, and route logs -f shows each request once', async ({ onTestFinished }) => {

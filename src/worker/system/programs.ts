@@ -175,6 +175,7 @@ export const programs: readonly Program[] = [
   { name: 'keepalived', package: 'keepalived', use: 'peer', without: 'no floating address is tried' },
   { name: 'faketime', package: 'faketime', use: 'peer', without: 'no wrong clock is tried' },
   { name: 'iperf3', package: 'iperf3', use: 'peer', without: 'the tunnel is not measured' },
+  { name: 'goaccess', package: 'goaccess', use: 'peer', without: 'its reports of the access log are not tried' },
   { name: 'wrk', package: 'wrk', use: 'peer', without: 'routes are not measured' },
   { name: 'rclone', package: 'rclone', use: 'peer', without: 'no real volume plugin is tried' },
   { name: 'fusermount', package: 'fuse3', use: 'peer', without: 'rclone mounts nothing' },

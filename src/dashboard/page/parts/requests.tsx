@@ -32,7 +32,7 @@ export function Requests() {
             Status: ({ Status }) => ({ text: `${Status}`, order: Status, level: rateStatus(Status) }),
             'Answered by': drawAnswerer,
             Duration: ({ DurationMs }) => ({ text: `${DurationMs}ms`, order: DurationMs }),
-            Client: ({ Client }) => Client,
+            Client: drawClient,
             Time: ({ Time }) => ({ text: timeText(Date.parse(Time)), order: Date.parse(Time) }),
           }}
         />
@@ -59,6 +59,12 @@ function drawAnswerer({ Task = 'the proxy', Reason }: ApiLoggedRequest) {
     </>
   );
   return { text: `${name} ${Reason ?? ''}`, view };
+}
+
+/** Draws who sent a request: the address, the user of a route's `auth`, and on hover the program. */
+function drawClient({ Client, User, UserAgent }: ApiLoggedRequest) {
+  const text = User === undefined ? Client : `${Client} (${User})`;
+  return { text, view: <span title={UserAgent}>{text}</span> };
 }
 
 /** Gives an HTTP status its colour. A client's mistake is no trouble of the cluster. */

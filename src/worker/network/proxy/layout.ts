@@ -91,8 +91,8 @@ export const streamsTable = 'streams';
  */
 export const logRings = ['requests', 'failures'] as const;
 export type LogRing = (typeof logRings)[number];
-/** The size of each ring. That of `requests` holds about 8,000 requests of browsers. */
-export const logRingBytes: Readonly<Record<LogRing, number>> = { requests: 3 * 2 ** 20, failures: 2 ** 20 };
+/** The size of each ring, which holds about 8,000 requests of browsers. */
+export const logRingBytes = 3 * 1024 * 1024;
 
 export function pathsIn(dir: string) {
   return {

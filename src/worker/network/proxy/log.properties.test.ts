@@ -1,6 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { damageBytes, holds, textOf } from '../../../../test/support/properties.ts';
+import { rights } from '../../../rpc/callers.ts';
 import { decodeNodeFrame } from '../../../rpc/codec.ts';
 import { hasDropped, logOf, parseRequest } from './log.ts';
 
@@ -72,6 +73,16 @@ const start = '1.1 last 1000+0 5 404 -- <NOSRV> 192.0.2.1';
 
 test('a request for a very long host in brackets leaves the log readable', () => {
   expectManagerAccepts(`${start} [${'a'.repeat(1500)}] GET /`);
+});
+
+test('the largest answer that visitors can cause fits into a message of a worker', () => {
+  const [id, address, header] = ['i'.repeat(25), `${'ffff:'.repeat(7)}ffff`, '#01'.repeat(200)];
+  const details = `{1000000,1000,${btoa('u'.repeat(128))},{${header}|${header}|${header}}}`;
+  const end = `${id}:80/${id} ${address} ${'h'.repeat(254)} ${details} ${'M'.repeat(32)} /${'"'.repeat(300)}`;
+  const lines = Array.from({ length: 1_000 }, (_, at) => `1.${at} last 1800000000000+0 1000 502 PH ${end}`);
+  const log = logOf(lines.join('\n'), {});
+  expect(log.requests).toHaveLength(1_000);
+  expect(Buffer.byteLength(JSON.stringify(log))).toBeLessThan(rights.worker.messageBytesMax - 1_000);
 });
 
 test("a request that ends in HAProxy's words for a loss is no loss", () => {

@@ -15,8 +15,8 @@ const groupsByRing: Readonly<Record<LogRing, readonly string[]>> = {
   failures: [requestGroups.failed],
   requests: [requestGroups.slow, requestGroups.ordinary],
 };
-/** A ring that is filled to this share has dropped its oldest lines, or is about to. */
-const fullRingShare = 0.95;
+/** A ring that holds this much has dropped its oldest lines, or is about to. */
+const fullRingChars = 0.95 * logRingBytes;
 /** After a smaller read the reader rests, so that it does not wake for each request. */
 const gather = { chars: 16 * 1024, ms: 100 };
 /**
@@ -63,8 +63,7 @@ export class RequestRecorder {
     const recordedAt = Math.max(...Object.values(requestGroups).map((group) => this.#findLastWrite(group)));
     const readRing = async (ring: LogRing): Promise<void> => {
       const backlog = await socket.ask(`show events ${ring}`);
-      const isFull = backlog.length >= fullRingShare * logRingBytes[ring];
-      const [oldest] = isFull ? backlog.split('\n', 100).flatMap(parseRequest) : [];
+      const [oldest] = backlog.length < fullRingChars ? [] : backlog.split('\n', 100).flatMap(parseRequest);
       if (oldest !== undefined && getEnd(oldest) > recordedAt) this.#noteLoss(groupsByRing[ring], getEnd(oldest));
       await this.#copy(groupsByRing[ring], followRing(socket.dir, ring, this.#folder.clock, stop.signal));
     };
