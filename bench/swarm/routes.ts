@@ -65,25 +65,35 @@ export function routeRate(ground: Ground): Promise<Figures> {
     const alone = await measurePeer(host, ['haproxy', '-f', write(host, 'peer.cfg', haproxyFile(pem, tasks))]);
     const figures = {
       'route rate': ours.rate,
+      'route pages': ours.pages,
       'route posts': ours.posts,
       'route memory': ours.mb,
       'haproxy rate': alone.rate,
+      'haproxy pages': alone.pages,
       'haproxy posts': alone.posts,
       'haproxy memory': alone.mb,
     };
     const program = traefikProgram();
     if (program === undefined) return figures;
-    const { rate, posts, mb } = await measurePeer(host, [
+    const { rate, pages, posts, mb } = await measurePeer(host, [
       ...[program, '--global.checkNewVersion=false', '--global.sendAnonymousUsage=false'],
       `--entryPoints.web.address=:${peerPort}`,
       `--providers.file.filename=${write(host, 'peer.yml', traefikFile(pem, tasks))}`,
     ]);
     const shares = {
       'route rate share': (100 * ours.rate) / rate,
+      'route pages share': (100 * ours.pages) / pages,
       'route posts share': (100 * ours.posts) / posts,
       'route memory share': (100 * ours.mb) / mb,
     };
-    return { ...figures, 'traefik rate': rate, 'traefik posts': posts, 'traefik memory': mb, ...shares };
+    return {
+      ...figures,
+      'traefik rate': rate,
+      'traefik pages': pages,
+      'traefik posts': posts,
+      'traefik memory': mb,
+      ...shares,
+    };
   });
 }
 
@@ -122,8 +132,9 @@ async function measure(host: Host, port: number, pid: number | undefined) {
   const url = `https://${site}:${port}/`;
   await until(url, async () => (await host.run('curl', ['-fsk', '--noproxy', '*', url])).code === 0 || undefined);
   const rate = await requestRate(host, url, []);
+  const pages = await requestRate(host, url, ['--header', 'Accept: text/html']);
   const script = write(host, 'post.lua', `wrk.method = 'POST'\nwrk.body = string.rep('x', 100)\n`);
-  return { rate, posts: await requestRate(host, url, ['--script', script]), mb: residentMb(pid) };
+  return { rate, pages, posts: await requestRate(host, url, ['--script', script]), mb: residentMb(pid) };
 }
 
 async function requestRate(host: Host, url: string, flags: readonly string[]): Promise<number> {

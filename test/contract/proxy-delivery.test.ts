@@ -116,7 +116,7 @@ describe.each([
       const { rig, curl, count } = await shop(keys);
       const file = join(rig.stateDir, 'upload');
       writeFileSync(file, Buffer.alloc(4_000_000));
-      // HAProxy 2 may close without an answer while the body is still on its way, as the manual says.
+      // HAProxy 2 may close without an answer while the body is on its way, and then curl begins again.
       for (const path of isVersion3 ? ['/die', '/die-early'] : ['/die']) {
         for (let round = 1; round <= 3; round++) {
           const seen = await curl(version, ...warm, `-H expect: --data-binary @${file} ${base}${path}`);
