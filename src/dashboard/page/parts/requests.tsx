@@ -61,7 +61,7 @@ function drawAnswerer({ Task = 'the proxy', Reason }: ApiLoggedRequest) {
   return { text: `${name} ${Reason ?? ''}`, view };
 }
 
-/** Draws who sent a request: the address, the user of a route's `auth`, and on hover the program. */
+/** Draws who sent a request: the address, the user of `auth`, and on hover the program. */
 function drawClient({ Client, User, UserAgent }: ApiLoggedRequest) {
   const text = User === undefined ? Client : `${Client} (${User})`;
   return { text, view: <span title={UserAgent}>{text}</span> };
