@@ -85,7 +85,10 @@ describe('requests', () => {
     expect(await rig.status('http://b.test')).toBe(404);
     for (const servername of ['b.test', ''])
       await expect(rig.ask('https://a.test', { servername, rejectUnauthorized: false })).rejects.toThrow(/alert/);
-    expect(await rig.ask('https://a.test')).toMatchObject({ status: 503, body: expect.stringContaining('No task') });
+    expect(await rig.ask('https://a.test')).toMatchObject({
+      status: 503,
+      body: expect.stringContaining('unavailable'),
+    });
   });
 
   test('a password guards its path however that is spelled, and a lost password admits nobody', async () => {
@@ -115,6 +118,7 @@ describe('requests', () => {
       'x-forwarded-proto': 'http',
       'x-forwarded-for': '127.0.0.7',
       'x-real-ip': '127.0.0.7',
+      'x-request-id': expect.any(String),
     });
     expect(await rig.status('http://a.test', { headers })).toBe(308);
     expect((await rig.echo('http://a.test', { headers, localAddress: '127.0.0.8' })).headers).toMatchObject({
