@@ -1,7 +1,7 @@
 /** Routes from a manager's HAProxy to real containers, on its own host and on a worker. */
 
 import { spawn } from 'node:child_process';
-import { mkdtempSync } from 'node:fs';
+import { mkdtempSync, readFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { lacks } from '../support/ability.ts';
@@ -160,11 +160,10 @@ test.skipIf(lacks('goaccess'))("GoAccess reads the access log with the manual's 
   const [{ text }] = blocksIn('docs/logs.md', 'Count your visitors');
   const script = `cd ${manager.dir}
     tscluster() { ${process.execPath} ${tscluster} -H unix://${manager.socket} "$@"; }
-    ${text.replace('shop.example.com', site).replace('report.html', 'report.json')}
-    cat report.json`;
-  const { stdout, stderr, code } = await execute('sh', ['-ec', script]);
+    ${text.replace('shop.example.com', site).replace('report.html', 'report.json')}`;
+  const { stderr, code } = await execute('sh', ['-ec', script]);
   expect(code, stderr).toBe(0);
-  const report = JSON.parse(stdout);
+  const report = JSON.parse(readFileSync(`${manager.dir}/report.json`, 'utf8'));
   const list = (panel: string) => report[panel].data.map(({ data }) => data);
   expect(report.general).toMatchObject({ failed_requests: 0, bandwidth: expect.toSatisfy((bytes) => bytes > 0) });
   expect(['requests', 'hosts', 'browsers', 'referring_sites'].map(list)).toEqual(
