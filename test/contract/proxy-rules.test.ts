@@ -296,7 +296,7 @@ test('the log says who asked, and has the id that the task got', async () => {
   const headers = { 'user-agent': userAgent, referer: 'https://b.test/reset?token=secret', accept: 'text/html' };
   const { body } = await rig.ask('https://staff.test/one', { headers, auth: 'ann b:1' });
   const requestId = JSON.parse(body).headers['x-request-id'];
-  expect(requestId).toMatch(/^[0-9A-F]{20,24}$/);
+  expect(requestId).toMatch(/^[0-9A-F]{24}$/);
   await expect
     .poll(() => find('/one'))
     .toMatchObject({ userAgent, referrer: 'https://b.test/reset', user: 'ann b', requestId });

@@ -34,7 +34,7 @@ export type MapName = (typeof mapNames)[number];
  * backend stands for, and HAProxy logs the service in `target`. New fields go last, because the
  * process of an earlier release serves on if a hand-over fails.
  * - `moved`: how many segments of the path a redirect drops. Any other word drops path and query.
- * - `plain`: the route is its host's only one, and has no option that a rule must look at.
+ * - `plain`: no option of the route can refuse, redirect or change a request.
  * - `dropsUser`: a route of the host has `auth`, so only the proxy may name a user.
  */
 export const routeFields = [

@@ -1,7 +1,7 @@
 /** What a route does to its requests and answers, once a router has chosen it. Pure. */
 import { type HeaderName, headerNames } from '../../../../model/routes/headers.ts';
 import { strippedSegmentsMax } from '../../../../model/routes/route.ts';
-import { type ProxySetup, pathsIn, removed, streamsTable } from '../layout.ts';
+import { type ProxySetup, pathsIn, removed, streamsTable, unset } from '../layout.ts';
 import { writePasswordRules, writeRateRules } from './limits.ts';
 import { field, gzipMark, has, http2Version, isGrpc, lacks, upTo } from './terms.ts';
 
@@ -20,7 +20,7 @@ export function backendDefaults({ dir, silenceMs }: ProxySetup): string {
   const strip = (count: number) =>
     String.raw`  http-request replace-path '^(/+[^/]*){${count}}/*(.*)' '/\2' if { ${field('strip')} -m str ${count} }`;
   const move = (count: number): string =>
-    `  http-request set-var(txn.rest) 'pathq,regsub("^(/+[^/?]*){${count}}",)' if { ${field('moved')} -m str ${count} }`;
+    `  http-request set-var(txn.rest) 'pathq,regsub("^(/+[^/?]*){${count}}",)' if { var(txn.moved) -m str ${count} }`;
   // Without `no-cache`, a browser would follow a redirect even after a rollback has removed it.
   const redirect = (url: string): string => `return status 308 hdr location ${url} hdr cache-control no-cache`;
   return String.raw`defaults route
@@ -36,27 +36,29 @@ export function backendDefaults({ dir, silenceMs }: ProxySetup): string {
   option redispatch 1
   retry-on conn-failure
   option http-no-delay
-  http-request allow if ${has('plain')}
 ${headerRules()}
   # An edge that makes no offer would leave the mark in the answer.
   http-request set-var(txn.gzip) bool(0) if !${lacks('compress')} { req.hdr(${gzipMark}) -m found }
   http-request set-var(txn.gzip) bool(1) if { var(txn.gzip) -m found } { req.hdr(accept-encoding) -i -m beg gzip }
   http-request del-header ${gzipMark}
+  http-request allow if !${lacks('plain')} { so_name -m str https } || !${lacks('plain')} { ${field('scheme')} -m str http }
   http-request set-var-fmt(txn.source) %[${field('allow')}]/%[var(txn.client),hex,length]/%[var(txn.client),hex] if !${lacks('allow')}
   http-request return status 403 content-type text/plain string "Your address may not use this route.\n" if !${lacks('allow')} !{ var(txn.source),map_beg(${pathsIn(dir).map('allowed')}) -m found }
-  http-request set-var(txn.rest) pathq if !${lacks('redirect')} ${lacks('moved')}
+  http-request set-var(txn.moved) ${field('moved')} if !${lacks('redirect')}
+  http-request set-var(txn.rest) pathq if { var(txn.moved) -m str -- ${unset} }
 ${upTo(strippedSegmentsMax).map(move).join('\n')}
-  http-request ${redirect(`%[${field('redirect')}]%[var(txn.rest)]`)} if !${lacks('redirect')}
+  http-request ${redirect(`%[${field('redirect')}]%[var(txn.rest)]`)} if ${has('moved')}
   http-request set-var(txn.password) ${field('password')}
   # A task may order certificates itself. Nobody is asked for a password in clear, though.
   http-request set-var(txn.challenge) bool(1) if { var(txn.path) -m beg /.well-known/acme-challenge/ } ${lacks('password')}
   http-request ${redirect('https://%[var(txn.host)]%[pathq]')} if { so_name -m str http } { ${field('scheme')} -m str https } !{ req.hdr(x-forwarded-proto) -i https } !{ var(txn.challenge) -m found }
+  http-request set-header x-forwarded-prefix %[req.fhdr(x-forwarded-prefix),rtrim(/)]%[${field('prefix')}] if !${lacks('strip')}
+${upTo(strippedSegmentsMax).map(strip).join('\n')}
+  # Only these options have later rules.
+  http-request allow if ${lacks('rate')} ${lacks('password')} ${lacks('dropsUser')} ${lacks('stripAuth')}
 ${writeRateRules()}
 ${writePasswordRules(dir)}
   http-request del-header authorization if !${lacks('stripAuth')}
-  http-request allow if ${lacks('strip')}
-  http-request set-header x-forwarded-prefix %[req.fhdr(x-forwarded-prefix),rtrim(/)]%[${field('prefix')}]
-${upTo(strippedSegmentsMax).map(strip).join('\n')}
   # Over HTTP/1.1 to the edge, gRPC's trailers need chunks, and its errors must not gain an empty body.
 .if version_before(${http2Version})
   http-response del-header content-length if { res.fhdr(content-type) ${isGrpc} }

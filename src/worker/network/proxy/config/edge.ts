@@ -39,7 +39,7 @@ frontend web
   # After a switch to HTTP/2 the connection is a tunnel to one task, past all routes and their auth.
   http-request del-header upgrade if { req.hdr(upgrade) -i -m beg h2 }
   # Here, so that both tries of a request have the same id.
-  http-request add-header x-request-id %{+X}o%Ts%rt%[rand,hex,bytes(8)] if !{ req.hdr(x-request-id) -m found }
+  http-request add-header x-request-id %[date(0,us),hex]%[rand,hex,bytes(8)] if !{ req.hdr(x-request-id) -m found }
   # The filter takes no condition but the type, so only an earlier pass can choose for it.
   compression algo gzip
   compression type ${gzipMark}

@@ -3,7 +3,7 @@ import { loggedHeaderCharsMax } from '../../../../model/routes/log.ts';
 import { defaultErrorPage, trialToken } from '../../../../model/routes/proxy.ts';
 import { hashingSuffix, type ProxySetup, pathsIn, probeBackend } from '../layout.ts';
 import { type Lane, lanes, writeFilter } from './interim.ts';
-import { field, gzipMark, has, logLineBytesMax, onlyTryMark, upTo } from './terms.ts';
+import { field, has, lacks, logLineBytesMax, onlyTryMark, upTo } from './terms.ts';
 
 /**
  * The most balancers in a row before the proxy, and the most lines of their `X-Forwarded-For`, that
@@ -17,7 +17,7 @@ export function routers({ dir, silenceMs }: ProxySetup): string {
   const page = `%[${field('page')},map_str(${pathsIn(dir).map('pages')},${btoa(defaultErrorPage)}),b64dec]`;
   const writeFailure = (status: number): string =>
     `  http-error status ${status} content-type "text/html; charset=utf-8" hdr cache-control no-store lf-string "${page}"`;
-  return String.raw`defaults router
+  return `defaults router
   mode http
   option abortonclose
   option idle-close-on-response
@@ -28,12 +28,8 @@ ${[502, 503, 504].map(writeFailure).join('\n')}
   log ring@requests len ${logLineBytesMax} format raw local0
   log ring@failures len ${logLineBytesMax} format raw local0 err
   log-format "%pid.%rt %f %Ts%ms+%Ti %Ta %ST %ts %s/%[var(txn.service)] %[var(txn.client)] %[var(txn.host)] {%B,%Tr,%[var(txn.user)],%hr} %HM %HPO"
-  acl asks_up path /.tscluster/up
-  http-request set-log-level silent if asks_up
-  http-request return status 503 content-type text/plain string "This host shuts down.\n" if asks_up { str(closing),map_str(${pathsIn(dir).hostMap}) -m str true }
-  http-request return status 200 content-type text/plain string "up\n" if asks_up { nbsrv(${probeBackend}) gt 0 }
-  http-request return status 503 content-type text/plain string "This proxy reaches no task.\n" if asks_up
 ${clientRules(dir)}
+${writeHostRules(dir)}
 ${choiceRules(dir)}
 ${hashRules(dir)}
 ${lanes.map((lane) => writeRouters(dir, lane)).join('\n')}`;
@@ -87,23 +83,32 @@ ${upTo(forwardersMax).map(stepBack).join('\n')}
   http-request add-header x-forwarded-host %[req.fhdr(host)] if !{ req.hdr(x-forwarded-host) -m found }`;
 }
 
+/** Returns the rules that read the host, and answer a balancer's check, which needs none. */
+function writeHostRules(dir: string): string {
+  return String.raw`  acl asks_up path /.tscluster/up
+  http-request deny deny_status 400 if !{ req.hdr_cnt(host) eq 1 } !asks_up || !{ req.fhdr(host) -m reg '^([\w.-]{1,254}|\[[\w:.]+\])(:\d+)?$' } !asks_up
+  http-request set-var(txn.host) req.fhdr(host),lower,field(1,:),rtrim(.)
+${writeShortcut(dir)}
+  http-request set-log-level silent if asks_up
+  http-request return status 503 content-type text/plain string "This host shuts down.\n" if asks_up { str(closing),map_str(${pathsIn(dir).hostMap}) -m str true }
+  http-request return status 200 content-type text/plain string "up\n" if asks_up { nbsrv(${probeBackend}) gt 0 }
+  http-request return status 503 content-type text/plain string "This proxy reaches no task.\n" if asks_up`;
+}
+
 function choiceRules(dir: string): string {
   const { map } = pathsIn(dir);
   const lookUp = `concat(,txn.path,/),map_beg(${map('routes')})`;
   const lookUpGuarded = `concat(,txn.path,/),lower,map_beg(${map('guarded')}),map_str(${map('routes')})`;
-  return String.raw`  http-request deny deny_status 400 if !{ req.hdr_cnt(host) eq 1 } || !{ req.fhdr(host) -m reg '^([\w.-]{1,254}|\[[\w:.]+\])(:\d+)?$' }
-  http-request set-var(txn.host) req.fhdr(host),lower,field(1,:),rtrim(.)
-${writeShortcut(dir)}
-  http-request set-var(txn.key) var(txn.host),map_str(${map('challenges')}) if { path_reg '^/\.well-known/acme-challenge/[\w-]{22,128}$' }
+  return String.raw`  http-request set-var(txn.key) var(txn.host),map_str(${map('challenges')}) if { path_beg /. } { path_reg '^/\.well-known/acme-challenge/[\w-]{22,128}$' }
   http-request return status 200 content-type text/plain lf-string "%[path,field(-1,/)].%[var(txn.key)]" if { var(txn.key) -m found }
   # Another spelling of a path must not lead past the password of its route.
   http-request set-var(txn.path) 'path,url_dec,regsub([/;\x5c]+,/,g)'
   http-request unset-var(txn.path) if !{ var(txn.path) -m beg / } || { var(txn.path) -m reg '/\.\.?(/|$)' }
   http-request set-var(txn.route) var(txn.host),${lookUp}
-  http-request set-var(txn.route) var(txn.host),regsub(^[^.]+,*),${lookUp} if !{ var(txn.route) -m found }
   # Nor must another case. A protected route that matches without case wins over a shorter choice.
   http-request set-var(txn.guarded) var(txn.host),${lookUpGuarded}
-  http-request set-var(txn.guarded) var(txn.host),regsub(^[^.]+,*),${lookUpGuarded} if !{ var(txn.guarded) -m found }
+  http-request set-var(txn.guarded) var(txn.host),regsub(^[^.]+,*),${lookUpGuarded} if !{ var(txn.route) -m found } !{ var(txn.guarded) -m found }
+  http-request set-var(txn.route) var(txn.host),regsub(^[^.]+,*),${lookUp} if !{ var(txn.route) -m found }
   http-request set-var(txn.precedence) ${field('precedence')} if { var(txn.guarded) -m found }
   http-request set-var(txn.route) var(txn.guarded) if !{ var(txn.route) -m found } || { ${field('precedence', 'guarded')},sub(txn.precedence) gt 0 }
   http-request deny deny_status 400 if !{ var(txn.path) -m found } !{ ${field('anyPath')} -m str yes }
@@ -114,18 +119,15 @@ ${writeShortcut(dir)}
 }
 
 /**
- * Returns the rules that let a request skip all later ones, here and in its backend, if it comes
- * over HTTPS for a `plain` route with one release. That saves more than a tenth of its cost.
+ * Returns the rules that let a request over HTTPS skip the router's later rules, if its host has
+ * one route with one release. A route with `rate` needs them to tell a second try.
  */
 function writeShortcut(dir: string): string {
   const { map } = pathsIn(dir);
   return `  http-request set-var(txn.route) var(txn.host),concat(/),map_str(${map('routes')})
-  http-request set-var(txn.plain) bool(1) if { ${field('plain')} -m str yes } { so_name -m str https } !{ path_beg /. } !{ ${field('backend')},map_str(${map('hashed')}) -m found }
-  http-request ${noteService} if ${has('plain')}
-  http-request del-header ${gzipMark} if ${has('plain')}
-  http-request del-header ${onlyTryMark} if ${has('plain')}
-  http-request allow if ${has('plain')}
-  http-request unset-var(txn.route)`;
+  http-request ${noteService} if { ${field('anyPath')} -m str yes } ${lacks('rate')} { so_name -m str https } !{ path_beg /. } !{ ${field('backend')},map_str(${map('hashed')}) -m found }
+  http-request del-header ${onlyTryMark} if ${has('service')}
+  http-request allow if ${has('service')}`;
 }
 
 /**
