@@ -66,7 +66,7 @@ export function isSettled(task: Task, service: Service): boolean {
   return sameTaskSpec(task.spec, desired) || (isUpdated(service) && isSameExceptPlacement(task.spec, desired));
 }
 
-function isSameExceptPlacement(one: TaskSpec, other: TaskSpec): boolean {
+export function isSameExceptPlacement(one: TaskSpec, other: TaskSpec): boolean {
   const [{ Placement: _, ...rest }, { Placement: __, ...otherRest }] = [one, other];
   return sameTaskSpec(rest, otherRest);
 }

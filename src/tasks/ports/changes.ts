@@ -3,7 +3,7 @@
  * the running tasks listen. A task whose node cannot tell counts for nothing. Pure.
  */
 
-import { sameSpec, sameTaskSpec } from '../../model/equal.ts';
+import { sameSpec } from '../../model/equal.ts';
 import type { PortFinding } from '../../model/messages/ports.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { isUpdated, withLeavingRestart } from '../../model/releases/update.ts';
@@ -22,7 +22,7 @@ import { hostIpOf } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { findOwnTarget, listOwnRoutes } from '../releases/own-ports.ts';
 import { isHealthyOn } from '../serving.ts';
-import { meetsSpec } from '../up-to-date.ts';
+import { isSameExceptPlacement, meetsSpec } from '../up-to-date.ts';
 
 export interface PortWrite {
   readonly view: ClusterView;
@@ -47,7 +47,13 @@ export function judgePortChanges(write: PortWrite): string | undefined {
   const { view, service, examine } = write;
   if (!mayChangePorts(write)) return undefined;
   const spec = withLeavingRestart(service, write.spec);
-  const tasks = sampleTasks(write, (task) => sameTaskSpec(task.spec, spec.TaskTemplate) && meetsSpec(task, spec, view));
+  // On another node, the same program listens on the same port.
+  const tasks = sampleTasks(
+    write,
+    (task) =>
+      isSameExceptPlacement(task.spec, spec.TaskTemplate) &&
+      meetsSpec(task, { ...spec, TaskTemplate: task.spec }, view),
+  );
   const [first] = tasks;
   if (first === undefined) return undefined;
   const changes = [...listRouteChanges(first, write), ...listTargetChanges(first, write)];
@@ -59,7 +65,7 @@ export function judgePortChanges(write: PortWrite): string | undefined {
   });
   if (wrong === undefined) return undefined;
   const { subject, from, to } = wrong;
-  return `${subject} would stop working: the tasks of ${spec.Name} accept connections on port ${from} and not on ${to}, and this change replaces none of them. Keep port ${from}, or change the program's port with it: by its image, command or variables, or by "tscluster service update --force" if it reads its port at the start`;
+  return `${subject} would stop working: the tasks of ${spec.Name} accept connections on port ${from} and not on ${to}, and this change leaves their program as it is. Keep port ${from}, or change the program's port with it: by its image, command or variables, or by "tscluster service update --force" if it reads its port at the start`;
 }
 
 /**

@@ -2,7 +2,6 @@
  * The ports on which each task of a service is reached. A release that changes a route's port, or
  * the target of a published port, does not change where the tasks of earlier releases listen. Pure.
  */
-import { sameTaskSpec } from '../../model/equal.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { revisionsOf } from '../../model/releases/revisions.ts';
 import { type Route, routeAddress } from '../../model/routes/route.ts';
@@ -10,6 +9,7 @@ import { routesOf } from '../../model/routes/routing.ts';
 import type { PortConfig, ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { hostIpOf, portKey, publishMode } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { isSameExceptPlacement } from '../up-to-date.ts';
 
 /** A task, or the template of a new one. */
 export type TaskOrigin = Pick<Task, 'spec' | 'serviceLabels' | 'endpoint'>;
@@ -20,12 +20,13 @@ const found = new WeakMap<Service, WeakMap<TaskSpec, ReleaseSpec>>();
 
 /**
  * Finds the last spec of the service that had the task's template. So a port that is corrected
- * without a new release holds at once, and still holds during the next update.
+ * without a new release holds at once, and still holds during the next update. Another
+ * placement is no new release, since it may keep the task.
  */
 function findReleaseSpec(task: TaskOrigin, service: Service, view: ClusterView): ReleaseSpec {
   if (task.spec === service.spec.TaskTemplate) return service.spec;
   const known = found.get(service) ?? new WeakMap<TaskSpec, ReleaseSpec>();
-  const hasTemplate = ({ spec }: Pick<Service, 'spec'>): boolean => sameTaskSpec(task.spec, spec.TaskTemplate);
+  const hasTemplate = ({ spec }: Pick<Service, 'spec'>): boolean => isSameExceptPlacement(task.spec, spec.TaskTemplate);
   const search = (): ReleaseSpec | undefined =>
     (hasTemplate(service) ? service : revisionsOf(view, service.id).findLast(hasTemplate))?.spec;
   const spec = known.get(task.spec) ?? search() ?? { Labels: task.serviceLabels, EndpointSpec: task.endpoint };

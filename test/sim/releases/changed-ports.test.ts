@@ -65,6 +65,14 @@ describe.each([
     expect(JSON.stringify(rig.getService('web').spec)).toMatch(/a\.test:81|"TargetPort":81/);
   });
 
+  test('is judged alike beside a change of placement, and a right port then holds', async () => {
+    const rig = await open(lead(81));
+    const place = (label: string) => ({ deploy: { placement: { constraints: [`node.labels.${label}!=1`] } } });
+    expect(await deploy(rig, { ...lead(80), ...place('a') })).toMatchObject({ code: 0, started: [] });
+    const refused = { code: 1, text: expect.stringContaining(`${subject} would stop working`) };
+    expect(await deploy(rig, { ...lead(81), ...place('b') })).toMatchObject(refused);
+  });
+
   test('is no such change if the image changes with it', async () => {
     const rig = await open(lead(80));
     expect(await deploy(rig, { ...lead(3000), image: 'on-3000:2' })).toMatchObject({ code: 0 });
