@@ -7,6 +7,7 @@ import {
   answerCounts,
   credentialsOf,
   defaultErrorPage,
+  ignoresCase,
   type RouteAnswers,
   type SiteRoute,
 } from '../model/routes/proxy.ts';
@@ -29,12 +30,14 @@ export interface Exchange {
 }
 
 /**
- * Chooses among the routes of one host: the longest that matches, unless a longer one with `auth`
- * or `allow` matches in another case.
+ * Chooses among the routes of one host: the longest that matches, unless a longer one that
+ * ignores case matches too.
  */
 function chooseRoute(routes: readonly SiteRoute[], asked: string): SiteRoute | undefined {
-  const matching = routes.filter(({ path, credentials }) =>
-    credentials === undefined ? asked.startsWith(`${path}/`) : asked.toLowerCase().startsWith(`${path.toLowerCase()}/`),
+  const matching = routes.filter((route) =>
+    ignoresCase(route, routes)
+      ? asked.toLowerCase().startsWith(`${route.path.toLowerCase()}/`)
+      : asked.startsWith(`${route.path}/`),
   );
   const isExact = ({ path }: SiteRoute): number => Number(asked.startsWith(path));
   return matching.toSorted((a, b) => b.path.length - a.path.length || isExact(b) - isExact(a))[0];

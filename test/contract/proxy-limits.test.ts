@@ -37,6 +37,15 @@ test('of 200 requests at once against a rate of 100, 100 pass, and the others le
   expect(await rig.status('http://a.test', { localAddress: '127.0.0.7' })).toBe(200);
 });
 
+test('another case gets past neither a rate, nor the password above one', async () => {
+  const locked = { path: '/admin', credentials: btoa('ann:pw') };
+  const { rig } = await startProxy({}, { path: '/login', rate: 1 }, locked, { path: '/admin/open', rate: 9 });
+  const statuses = [];
+  for (const path of ['/login', '/LOGIN', '/admin/open', '/admin/OPEN'])
+    statuses.push(await rig.status(`http://a.test${path}`));
+  expect(statuses).toEqual([200, 429, 200, 401]);
+});
+
 test('each request counts once, and for the client that sent it', async () => {
   const { rig, askInTurn } = await startProxy({ rate: 3 });
   const cases = [

@@ -18,7 +18,7 @@ export interface ProxySetup {
  * - `trusted`: block → `proxy` if it speaks the PROXY protocol, else `headers`.
  * - `challenges`: host → thumbprint.
  * - `allowed`: `LIST/DIGITS/PREFIX`, for addresses of so many hex digits.
- * - `guarded`: the key of a route with `auth` or `allow`, in lower case → that key.
+ * - `guarded`: the key of a route that matches in any case, in lower case → that key.
  * - `routes`: `HOST/PATH/` → `routeFields`, joined by `|`.
  * - `hashed`: backend → what its hashing backend hashes. A backend has a row only while its hashing
  *   backend gets its requests.
