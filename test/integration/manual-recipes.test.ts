@@ -114,7 +114,7 @@ test("customers' domains come and go with a generated file, and restart no task"
   const askAll = () => Promise.all(['saas', 'ann', 'bob'].map(ask));
   await deploy();
   const tasks = await run('tscluster service ps -q saas_web');
-  await deploy('ann.localhost', 'bob.localhost', 'x.localhost:80"], image: "other');
+  await deploy('ann.localhost\r', 'Bob.localhost', 'x.localhost:80"], image: "other');
   await expect.poll(askAll).toEqual([200, 200, 200]);
   await deploy('bob.localhost');
   await expect.poll(askAll).toEqual([200, 404, 200]);
