@@ -5,6 +5,7 @@ import { mkdtempSync, readFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { lacks } from '../support/ability.ts';
+import { isAll } from '../support/tier.ts';
 import { beCalm, formCluster, running } from './cluster.ts';
 import { blocksIn } from './guide.ts';
 import { execute, type Host, Hosts, tscluster } from './hosts.ts';
@@ -296,6 +297,52 @@ test('the proxy follows --route-nodes once its port is free, and keeps its keys 
   await worker.start();
   expect(await askRoute(worker.address, site)).toMatch(/^200/);
   await manager.start();
+});
+
+test('a route that moves to another running service, and back in a rollback, costs no request on any proxy', async () => {
+  const addresses = hosts.hosts.map(({ address }) => address);
+  const deploy = (owner: string) => {
+    const [web, heir] = ['web', 'heir'].map((name) => ({
+      image: 'whoami',
+      deploy: { placement: { constraints: [`node.hostname==${manager.name}`] } },
+      'x-routes': name === owner ? ['renamed.test:80,tls=internal'] : undefined,
+    }));
+    return manager.ok(['stack', 'deploy', '-d', '-c', '-', 'renamed'], JSON.stringify({ services: { web, heir } }));
+  };
+  const ask = (host: Host) => askRoute(host.address, 'renamed.test');
+  const findAnswer = async (service: string) => {
+    await expect.poll(() => running(manager, service)).toHaveLength(1);
+    return `200 ${(await running(manager, service))[0].id.slice(0, 12)}`;
+  };
+  // The worker's proxy learns of the move after the node of the tasks, as on a busy host.
+  const move = async (command: () => Promise<unknown>, from: string, to: string) => {
+    process.kill(worker.pid, 'SIGSTOP');
+    try {
+      await command();
+      await expect.poll(() => ask(manager)).toContain(to);
+      // The old service may give the route up in a later write, which the node has yet to apply.
+      await pause(500);
+      expect(await ask(worker)).toContain(from);
+    } finally {
+      process.kill(worker.pid, 'SIGCONT');
+    }
+    await expect.poll(() => ask(worker)).toContain(to);
+  };
+  const listAdmitted = async () =>
+    (await manager.run('nft', ['list set ip tsc admitted'])).stdout.match(/[\d.]+ \. tcp \. 80/g).toSorted();
+  await ok(`node update --availability active ${manager.name}`);
+  await ok('update --route-nodes node.platform.os==linux');
+  await deploy('web');
+  const [web, heir] = [await findAnswer('renamed_web'), await findAnswer('renamed_heir')];
+  for (const host of hosts.hosts) await expect.poll(() => ask(host)).toContain(web);
+  const admitted = await listAdmitted();
+  const { lost } = await underLoad(addresses, 'renamed.test', async () => {
+    await move(() => deploy('heir'), web, heir);
+    await move(() => ok('stack rollback -d --to 1 renamed'), heir, web);
+  });
+  expect(lost).toEqual([]);
+  // The way to the task that has lost its route closes again.
+  if (isAll) await expect.poll(listAdmitted).toEqual(admitted);
 });
 
 test('the proxy ends when its node is removed, or leaves', async () => {

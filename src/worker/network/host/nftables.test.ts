@@ -74,12 +74,17 @@ const planOf = (world: World, internal: readonly string[] = []) =>
 
 function tableOf(
   world: World,
-  more: { refused?: ReadonlySet<string>; internal?: readonly string[]; view?: TableView } = {},
+  more: {
+    refused?: ReadonlySet<string>;
+    internal?: readonly string[];
+    view?: TableView;
+    recentlyRouted?: Set<string>;
+  } = {},
 ) {
   const desired = desiredOf(world);
   const { links, marks, macs } = planOf(world, more.internal);
-  const { refused = new Set<string>(), view } = more;
-  return hostTable({ self: world.self ?? self, desired, links, marks, macs, refused, view }).plan;
+  const { refused = new Set<string>(), view, recentlyRouted } = more;
+  return hostTable({ self: world.self ?? self, desired, links, marks, macs, refused, view, recentlyRouted }).plan;
 }
 
 /** What a set holds, `key : value`. */
@@ -187,6 +192,16 @@ describe('other nodes may send', () => {
     const view = viewOf(tableOf(world));
     expect(elements({ sandboxes: [sandbox('a', 5)] }, 'admitted', { view })).toEqual(['172.28.1.5 . tcp . 80']);
     expect(elements({ sandboxes: [sandbox('b', 6)] }, 'admitted', { view })).toEqual([]);
+    expect(elements({ ...world, ports: [] }, 'admitted', { view })).toEqual([]);
+  });
+
+  test('to a port that has recently had a route, but not to a published port that went with it', () => {
+    const ownPorts = { routes: {}, routedPorts: [3000], ports: [] };
+    const view = viewOf(tableOf({ ...world, endpoints: [{ ...endpoint('a', 1, 5), ownPorts }] }));
+    const routed = '172.28.1.5 . tcp . 3000';
+    expect(elements({ ...world, ports: [] }, 'admitted', { view, recentlyRouted: new Set([routed]) })).toEqual([
+      routed,
+    ]);
     expect(elements({ ...world, ports: [] }, 'admitted', { view })).toEqual([]);
   });
 });
