@@ -96,7 +96,10 @@ for (const builder of ['buildah', 'docker']) {
         [`${name}/.env`]: 'PW=plum\n',
         [`${name}/Dockerfile`]: `${from}\nCOPY . /www`,
       });
-      expect(await laptop.run(deploy)).toMatchObject({ code: 1, stderr: expect.stringContaining('as /www/.env: add') });
+      expect(await laptop.run(deploy)).toMatchObject({
+        code: 1,
+        stderr: expect.stringContaining('as /www/.env: give web the key "env_file: .env"'),
+      });
       expect(await digestOf(`${name}/web`)).toBe('');
       laptop.write({
         [`${name}/Dockerfile`]: `${from} AS first\nCOPY . /www\n${from}\nCOPY --from=first /www/compose.yaml /`,
