@@ -106,9 +106,11 @@ describe.skipIf(lacksPrograms)('several sites', () => {
   });
 
   test("no command finds a removed client's files, images or backups of volumes", async () => {
-    const lists = ['service', 'secret', 'network', 'volume', 'image', 'route'].map((noun) => `tscluster ${noun} ls`);
+    const lists = ['service', 'secret', 'network', 'volume', 'route'].map((noun) => `tscluster ${noun} ls`);
     const searches = [
       ...lists,
+      // An ended container, which stays a minute for its logs, still needs its public image.
+      'tscluster image ls --format {{.Repository}}',
       'tscluster backups ls acme_uploads',
       `grep -rlsF -D skip 'upload of acme' ${hosts.host(1).dir}/data`,
       `ctr -a ${hosts.containerdSocket} -n ${hosts.host(1).containerdNamespace} images ls -q`,
