@@ -7,11 +7,11 @@ import { stackLabel } from '../model/services/labels.ts';
 import { isUnreleased, isWaiting } from '../model/services/next-spec.ts';
 import { isStopped } from '../model/services/stopped.ts';
 import { type ClusterView } from '../model/view.ts';
+import { runsOnce } from '../releases/change.ts';
+import { isCancelled, isMigration, listDependants, migrationsOf } from '../releases/migration.ts';
+import { adviseRollback } from '../releases/rollback/rollback-advice.ts';
+import { isStartOnTrial, judgeCurrentRevision } from '../releases/trial.ts';
 import { givenUpTasks } from '../tasks/outcome.ts';
-import { runsOnce } from '../tasks/releases/change.ts';
-import { isCancelled, isMigration, listDependants, migrationsOf } from '../tasks/releases/migration.ts';
-import { adviseRollback } from '../tasks/releases/rollback-advice.ts';
-import { isStartOnTrial, judgeCurrentRevision } from '../tasks/releases/trial.ts';
 import { type Found, type ServiceFacts, serviceCommands } from './facts.ts';
 
 /** The codes under which a service's own failure appears. */

@@ -4,7 +4,7 @@ import { type Advice, addAdvice, makeLossyWay, makeWay } from '../model/problem-
 import { stackLabel } from '../model/services/labels.ts';
 import { describeAcceptance, describeInterruptedStart, type InterruptedStart } from '../model/volumes/first-start.ts';
 import { getHostname } from '../tasks/name.ts';
-import { listInterruptedUses, listUnacceptedStarts } from '../tasks/volumes/interrupted-starts.ts';
+import { listInterruptedUses, listUnacceptedStarts } from '../volumes/interrupted-starts.ts';
 import type { Found, ServiceFacts } from './facts.ts';
 
 /** How long a start is shown that fails no deploy, and that nobody therefore has to accept. */

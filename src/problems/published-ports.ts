@@ -11,7 +11,7 @@ import { listRoutedPorts } from '../model/routes/routing.ts';
 import type { PortConfig } from '../model/spec.ts';
 import type { ClusterView } from '../model/view.ts';
 import { describeClosedPort } from '../tasks/closed-port.ts';
-import { findOwnTarget } from '../tasks/releases/own-ports.ts';
+import { findOwnTarget } from '../tasks/ports/own-ports.ts';
 import { isHealthyOn } from '../tasks/serving.ts';
 import type { ProblemCode } from './codes.ts';
 import { serviceCommands } from './facts.ts';

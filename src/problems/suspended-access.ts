@@ -1,8 +1,9 @@
 /** The limited accesses that can change nothing until a user acts. Pure. */
+
+import { listLastingCauses, listLimited } from '../access/causes.ts';
+import { outlineCauses } from '../access/suspension.ts';
 import type { Service } from '../model/objects.ts';
 import { addAdvice, offerCommand } from '../model/problem-text.ts';
-import { listLastingCauses, listLimited } from '../tasks/access/causes.ts';
-import { outlineCauses } from '../tasks/access/suspension.ts';
 import type { ClusterFacts, Found } from './facts.ts';
 
 /**

@@ -6,7 +6,7 @@ import { awaitsHost } from '../tasks/halt.ts';
 import { imagineSuccessor } from '../tasks/hypothetical-task.ts';
 import { mayMove } from '../tasks/restarts.ts';
 import { isLive } from '../tasks/task.ts';
-import { listNeededSources } from '../tasks/volumes/binds.ts';
+import { listNeededSources } from '../volumes/binds.ts';
 import { ClusterIndex } from './cluster-index.ts';
 import { filtersFor, firstRefusal } from './filters.ts';
 

@@ -21,7 +21,7 @@ import { displayName, hostnameOf } from '../tasks/name.ts';
 import { followedBy } from '../tasks/neighbours.ts';
 import { isRunningOn, isWanted } from '../tasks/task.ts';
 import { isSettled } from '../tasks/up-to-date.ts';
-import { listLocalVolumes } from '../tasks/volumes/volumes.ts';
+import { listLocalVolumes } from '../volumes/ownership.ts';
 import { ClusterIndex } from './cluster-index.ts';
 import { fitsElsewhere } from './elsewhere.ts';
 import { filtersFor, firstRefusal } from './filters.ts';

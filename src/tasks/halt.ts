@@ -1,7 +1,7 @@
 /** What the shutdown of a host means for its tasks. Pure. */
 import type { Node, Service, Task } from '../model/objects.ts';
 import { ownLabels } from '../model/services/labels.ts';
-import { mayHaveLocalVolume } from './volumes/volumes.ts';
+import { mayHaveLocalVolume } from './mounts.ts';
 
 type Described = Pick<Node, 'description'> | undefined;
 

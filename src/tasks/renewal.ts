@@ -7,7 +7,7 @@ import { updateConfigOf } from '../model/releases/update.ts';
 import { isServer } from '../model/routes/routing.ts';
 import type { Renewal } from '../model/task.ts';
 import { TaskState } from '../model/task-state.ts';
-import { workedSince } from './releases/awaited-ports.ts';
+import { workedSince } from './ports/awaited-ports.ts';
 import { endOf } from './restarts.ts';
 import { isJob } from './slot.ts';
 import { endedByItself } from './task.ts';

@@ -7,7 +7,7 @@ import type { Node, Service, Task } from '../model/objects.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 import { isShuttingDown } from './halt.ts';
-import { listOwnRoutes, type TaskOrigin, translatePorts } from './releases/own-ports.ts';
+import { listOwnRoutes, type TaskOrigin, translatePorts } from './ports/own-ports.ts';
 import { isLiveOn } from './task.ts';
 
 /**

@@ -4,7 +4,7 @@
  */
 import type { Task } from '../model/objects.ts';
 import { isTerminal } from '../model/task-state.ts';
-import { workedSince } from './releases/awaited-ports.ts';
+import { workedSince } from './ports/awaited-ports.ts';
 import { endOf } from './restarts.ts';
 
 /**

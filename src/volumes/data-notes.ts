@@ -4,16 +4,17 @@ import { listed } from '../lib/listed.ts';
 import type { Node, Service } from '../model/objects.ts';
 import { isJobSpec } from '../model/services/job.ts';
 import type { ClusterView } from '../model/view.ts';
+import { isPerSlot } from '../tasks/mounts.ts';
 import { getHostname, hostnameOf } from '../tasks/name.ts';
 import { currentTask, slotsOf } from '../tasks/slot.ts';
 import { isLive, isLost, waitOf } from '../tasks/task.ts';
-import { isPerSlot, ownsVolume } from '../tasks/volumes/volumes.ts';
 import type { VolumeCopy } from './claims.ts';
 import { findRecordedCopy, findReplacement, hasFiles, listCopies, listOwners } from './claims.ts';
 import type { VolumeConsumer } from './consumers.ts';
 import { getConsumer, isPinnedApart, isWritingOwner, listSharers, mayLiveOn } from './consumers.ts';
 import { findHomes } from './home.ts';
 import { findActiveMove } from './moves.ts';
+import { ownsVolume } from './ownership.ts';
 /** Says that a task waits for its home. `why` is what keeps the task from that node. */
 export function describeWait({ node, volume }: VolumeCopy, why: string): string {
   return `waiting for node ${hostnameOf(node)}, which has its volume "${volume}" (${why})`;

@@ -9,8 +9,8 @@ import type { ClusterView } from '../model/view.ts';
 import type { BindHome } from '../model/volumes/bind.ts';
 import { imaginedTask } from '../tasks/hypothetical-task.ts';
 import { hostnameOf } from '../tasks/name.ts';
-import { expandSource, listDataBinds } from '../tasks/volumes/binds.ts';
-import { isReady, type Sight } from './left-files.ts';
+import { expandSource, listDataBinds } from './binds.ts';
+import { isReady, type Sight } from './checks/left-files.ts';
 
 /**
  * Returns the record with which the service begins, so that its first task does not start on an

@@ -5,8 +5,8 @@ import { isExclusive } from '../model/lease.ts';
 import type { Task } from '../model/objects.ts';
 import type { ClusterView } from '../model/view.ts';
 import { hostnameOf, parseSlot } from '../tasks/name.ts';
-import { listLastingVolumes } from '../tasks/volumes/volumes.ts';
 import { findReplacement, getCopy, type VolumeCopy } from './claims.ts';
+import { listLastingVolumes } from './ownership.ts';
 
 /** Whether the task mounts a copy that a copy on another node has replaced. */
 export function usesReplacedCopy(view: ClusterView, task: Task): boolean {

@@ -7,10 +7,10 @@ import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 import { hasEnded, type Move, type MoveDocument, type MoveSpec } from '../model/volumes/move.ts';
 import type { ReportedVolume } from '../model/volumes/volume.ts';
+import { listTaskVolumes } from '../tasks/mounts.ts';
 import { getHostname, parseSlot } from '../tasks/name.ts';
 import { currentTask } from '../tasks/slot.ts';
 import { awaitsMove, endedByItself, isKept, isWanted, waitOf } from '../tasks/task.ts';
-import { listTaskVolumes } from '../tasks/volumes/volumes.ts';
 
 export function listActiveMoves(view: ClusterView): readonly Move[] {
   return [...view.list('move')].filter(({ phase }) => !hasEnded(phase));

@@ -6,9 +6,9 @@ import { listUsedSpecs } from '../model/services/next-spec.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import type { ClusterView } from '../model/view.ts';
 import { listKeptNames } from '../model/volumes/kept.ts';
+import { expandForService } from '../tasks/mounts.ts';
 import { hostnameOf } from '../tasks/name.ts';
 import { isLive } from '../tasks/task.ts';
-import { expandForService } from '../tasks/volumes/volumes.ts';
 import { listCopies } from './claims.ts';
 
 /**

@@ -8,11 +8,11 @@ import type { ClusterView } from '../model/view.ts';
 import { oneNodeLabel } from '../model/volumes/volume.ts';
 import { followedBy } from '../tasks/neighbours.ts';
 import { isGlobal } from '../tasks/slot.ts';
-import { isOneNode, listLastingVolumes, listOwnedVolumes } from '../tasks/volumes/volumes.ts';
+import { acceptsSplit, isDeclaredDisposable, isTiedToFiles, type VolumeUser, writesData } from './checks/split.ts';
 import { findRecordedCopy } from './claims.ts';
 import type { VolumeConsumer } from './consumers.ts';
 import { imagineConsumer, isPinnedApart, isWritingOwner, listSharers } from './consumers.ts';
-import { acceptsSplit, isDeclaredDisposable, isTiedToFiles, type VolumeUser, writesData } from './split.ts';
+import { isOneNode, listLastingVolumes, listOwnedVolumes } from './ownership.ts';
 
 /** Lists the warnings of `warnOfSplit` that matter for as long as the service keeps its spec. */
 export function listSplits(view: ClusterView, service: Service): readonly string[] {

@@ -4,7 +4,7 @@ import { sleep } from '../../src/lib/clock.ts';
 import { ClusterError, isKind } from '../../src/lib/errors.ts';
 import { between, seededRandom } from '../../src/lib/random.ts';
 import type { ServiceSpec } from '../../src/model/spec.ts';
-import { listTaskVolumes } from '../../src/tasks/volumes/volumes.ts';
+import { listTaskVolumes } from '../../src/tasks/mounts.ts';
 import { type MemoryExecutor, memoryDescription } from '../../src/worker/executor/memory.ts';
 import { MemoryVolumes } from '../../src/worker/executor/memory-volumes.ts';
 import type { Executor, Transfer } from '../../src/worker/executor/port.ts';

@@ -1,7 +1,7 @@
 /** Which failures of a new service or release end a wait early, and which keep it. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { ClusterError } from '../../src/lib/errors.ts';
-import * as verdicts from '../../src/tasks/releases/start-verdict.ts';
+import * as verdicts from '../../src/releases/start-verdict.ts';
 import { MemoryExecutor } from '../../src/worker/executor/memory.ts';
 import { isAll } from '../support/tier.ts';
 import { describeServer, healthy, Rig } from './releases/rig.ts';

@@ -2,9 +2,9 @@
 
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { limitView } from '../../src/access/view.ts';
 import { isSafeWay } from '../../src/model/problem-text.ts';
 import { oneNodeLabel } from '../../src/model/volumes/volume.ts';
-import { limitView } from '../../src/tasks/access/view.ts';
 import { findUnsafeOrder } from './advice-order.ts';
 import { Scene } from './scene.ts';
 

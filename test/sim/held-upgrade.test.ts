@@ -10,8 +10,8 @@ import { commonKinds, readableKinds, waitingUpdatesKind } from '../../src/model/
 import { revisionsOf } from '../../src/model/releases/revisions.ts';
 import { respecced } from '../../src/model/releases/update.ts';
 import { withVersions } from '../../src/model/services/file-versions.ts';
-import { putDependenciesFirst } from '../../src/tasks/releases/dependencies.ts';
-import { addRotation } from '../../src/tasks/releases/rotation.ts';
+import { putDependenciesFirst } from '../../src/releases/dependencies.ts';
+import { addRotation } from '../../src/releases/rotation.ts';
 import { completed, describeServer, describeShop, healthy, Rig } from './releases/rig.ts';
 import * as waitingWrites from './waiting-writes.ts';
 

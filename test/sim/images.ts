@@ -1,9 +1,9 @@
 /** A world whose hosts store blobs and fetch the images of their tasks, with a registry outside. */
 import { buffer } from 'node:stream/consumers';
 import { expect } from 'vitest';
+import { pinnedDigest } from '../../src/images/cluster-images.ts';
 import { ClusterError } from '../../src/lib/errors.ts';
 import type { AssignedTask } from '../../src/model/messages/assignment.ts';
-import { pinnedDigest } from '../../src/tasks/images/cluster-images.ts';
 import { fromFirstSource } from '../../src/worker/executor/image-sources.ts';
 import type { Dependencies } from '../../src/worker/executor/port.ts';
 import { choosePlatform, hostPlatform, parseManifest, sha256 } from '../../src/worker/registry/manifest.ts';

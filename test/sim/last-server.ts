@@ -13,7 +13,7 @@ import { dataFolderOf } from '../../src/model/volumes/data-folders.ts';
 import { isShuttingDown } from '../../src/tasks/halt.ts';
 import { slotOf, tasksInSlot } from '../../src/tasks/slot.ts';
 import { isLive, isWanted } from '../../src/tasks/task.ts';
-import { ownsVolume } from '../../src/tasks/volumes/volumes.ts';
+import { ownsVolume } from '../../src/volumes/ownership.ts';
 import { listenPort } from './programs.ts';
 import { needsOwnNode } from './shapes.ts';
 import type { World } from './world.ts';

@@ -10,7 +10,7 @@ import type { Service } from '../../src/model/objects.ts';
 import { isOneOff } from '../../src/model/services/one-off.ts';
 import type { ClusterView } from '../../src/model/view.ts';
 import { serviceProblems } from '../../src/problems/services.ts';
-import { isMigration } from '../../src/tasks/releases/migration.ts';
+import { isMigration } from '../../src/releases/migration.ts';
 import type { World } from './world.ts';
 
 export const downLimitMs = 5 * 60_000;

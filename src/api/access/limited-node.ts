@@ -2,13 +2,14 @@
  * The node as a limited access sees it. The objects here list every member by name, so that a new
  * member of a backend does not compile until this file allows or refuses it.
  */
+
+import { needImage } from '../../access/needs.ts';
+import { limitView, readLimit, seesVolume } from '../../access/view.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { hasStack, ownsName } from '../../model/access.ts';
 import type { BackupRun } from '../../model/messages/backups.ts';
 import type { ClusterImages } from '../../model/messages/cluster-images.ts';
 import type { ControlResponse, ManagerBackend, NodeBackend } from '../../model/messages/control.ts';
-import { needImage } from '../../tasks/access/needs.ts';
-import { limitView, readLimit, seesVolume } from '../../tasks/access/view.ts';
 
 function refuse(): never {
   throw new ClusterError('permission_denied', 'this access is limited to stacks. Only full access may do that');

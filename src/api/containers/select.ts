@@ -1,4 +1,6 @@
 /** Which containers `docker ps` lists. */
+
+import { imageNameOf } from '../../images/needed.ts';
 import type { Clock } from '../../lib/clock.ts';
 import { invalid } from '../../lib/errors.ts';
 import { lookup } from '../../model/lookup.ts';
@@ -8,7 +10,6 @@ import type { Task } from '../../model/objects.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { containerId } from '../../tasks/container-id.ts';
-import { imageNameOf } from '../../tasks/images/needed.ts';
 import { containerLabels, taskName } from '../../tasks/name.ts';
 import { hasContainer, isTombstone } from '../../tasks/task.ts';
 import type { Filters } from '../filters.ts';

@@ -1,12 +1,12 @@
 /** Docker's clients see each image once, however many nodes have it. */
 
+import { imageNameOf } from '../../images/needed.ts';
 import { defined } from '../../lib/defined.ts';
 import type { ClusterImageRow } from '../../model/messages/cluster-images.ts';
 import { type ImageDetails, type ImageList, imageIdOf } from '../../model/messages/image.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { imageNameOf } from '../../tasks/images/needed.ts';
 import { time } from '../common.ts';
 import { unknown } from '../volumes/convert.ts';
 import { markLostTags } from './tags.ts';

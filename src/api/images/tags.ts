@@ -1,9 +1,9 @@
 /** Says which image has a tag now. Nodes keep each image under the tag that it once had. Pure. */
 
+import { shortName } from '../../images/cluster-images.ts';
 import type { ClusterImageRow } from '../../model/messages/cluster-images.ts';
 import { type ImageOnNode, imageIdOf } from '../../model/messages/image.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
-import { shortName } from '../../tasks/images/cluster-images.ts';
 
 /**
  * Marks the images whose tag has moved on. The managers record the tags of pushed images. A tag of

@@ -7,7 +7,7 @@
 import type { FastifyRequest } from 'fastify';
 import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
-import { migrationsOf } from '../../tasks/releases/migration.ts';
+import { migrationsOf } from '../../releases/migration.ts';
 
 /** More than a stack can have. A connection that writes further services is no such command. */
 const writesMax = 5_000;

@@ -4,7 +4,7 @@ import { defined, nonEmpty } from '../../lib/defined.ts';
 import type { ApiDeploy } from '../../model/messages/stack-history.ts';
 import type { DeployRecord } from '../../model/releases/deploy-record.ts';
 import { findDeploy, findHistory } from '../../model/releases/deploys.ts';
-import type { Stack } from '../../tasks/releases/stack-return.ts';
+import type { Stack } from '../../releases/rollback/stack-return.ts';
 
 /** Converts the outcome of a deploy that `withOutcome` has judged. */
 export function convertOutcome(

@@ -6,11 +6,11 @@ import { findPoint, listLineage } from '../../model/releases/deploys.ts';
 import { listVersions, withVersions } from '../../model/services/file-versions.ts';
 import { getWaitingSpec } from '../../model/services/next-spec.ts';
 import type { TaskSpec } from '../../model/spec.ts';
-import { listTasks } from '../../tasks/releases/change.ts';
-import { findDeployedRevision } from '../../tasks/releases/deploy-progress.ts';
-import { isUpload } from '../../tasks/releases/later-files.ts';
-import { sameRelease } from '../../tasks/releases/rotation.ts';
-import { listReturnable, type Stack } from '../../tasks/releases/stack-return.ts';
+import { listTasks } from '../../releases/change.ts';
+import { findDeployedRevision } from '../../releases/deploy-progress.ts';
+import { isUpload } from '../../releases/rollback/later-files.ts';
+import { listReturnable, type Stack } from '../../releases/rollback/stack-return.ts';
+import { sameRelease } from '../../releases/rotation.ts';
 import { isRunningOn, isWanted } from '../../tasks/task.ts';
 
 /** `by hand`: the services' present specs, which no deploy has recorded yet. */

@@ -16,10 +16,10 @@ import { getWaitingSpec, isUnreleased, isWaiting } from '../../model/services/ne
 import type { NextFailure } from '../../model/services/service.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { hasWorked, runsOnce } from '../../releases/change.ts';
+import { revisedAt } from '../../releases/migration.ts';
+import { findTurn } from '../../releases/turn.ts';
 import { completionOf } from '../../tasks/outcome.ts';
-import { hasWorked, runsOnce } from '../../tasks/releases/change.ts';
-import { revisedAt } from '../../tasks/releases/migration.ts';
-import { findTurn } from '../../tasks/releases/turn.ts';
 import { findWrite, isFromDockersClient } from './commands.ts';
 
 /** `current`: our own client, which is shown the service as it is stored. */

@@ -1,11 +1,11 @@
 /** Resolves an image reference among the pushed images, else at its registry. */
 import type { FastifyInstance } from 'fastify';
+import { pushedImage } from '../../images/cluster-images.ts';
 import { defined, nonEmpty } from '../../lib/defined.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { ServiceDistribution } from '../../model/messages/distribution.ts';
 import { parseRegistryAuth, registryAuthFor } from '../../model/services/registry-auth.ts';
-import { pushedImage } from '../../tasks/images/cluster-images.ts';
 import { checkMayWrite } from '../access/limited.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { listParam, param, pathId } from '../query.ts';

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
+import { givesRoot } from '../../access/grants.ts';
 import type { ApiAccess } from '../../client/index.ts';
 import { formatCreation } from '../../model/access.ts';
-import { givesRoot } from '../../tasks/access/grants.ts';
 import type { Context } from '../context.ts';
 import { formatHelp } from '../options.ts';
 import { type Column, type ListOptions, printList } from '../output/table.ts';

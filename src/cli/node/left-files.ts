@@ -1,8 +1,8 @@
 /** Names the files that the tasks of a drained node have left in anonymous volumes. Pure. */
 import { printable } from '../../lib/text.ts';
 import type { ApiVolumeOwner } from '../../model/messages/api-types.ts';
-import { formatCopyCommand, suggestVolumeName } from '../../model/volumes/copy-advice.ts';
 import { parseSlot } from '../../tasks/name.ts';
+import { formatCopyCommand, suggestVolumeName } from '../../volumes/checks/copy-advice.ts';
 
 export interface LeftVolume {
   readonly name: string;

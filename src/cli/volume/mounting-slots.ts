@@ -3,8 +3,8 @@
 import type { ApiService } from '../../client/index.ts';
 import { stackLabel } from '../../model/services/labels.ts';
 import { imaginedTask } from '../../tasks/hypothetical-task.ts';
+import { listMounts } from '../../tasks/mounts.ts';
 import { parseSlot } from '../../tasks/name.ts';
-import { listMounts } from '../../tasks/volumes/volumes.ts';
 
 /**
  * Keeps those slots of a volume's claim, such as `db.1`, whose service is among `services` and

@@ -11,12 +11,12 @@ import type { Labels } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { listLockedNodeIds, type VolumeLock } from '../../model/volumes/volume-lock.ts';
+import { isMigration } from '../../releases/migration.ts';
 import { chooseRestoreTarget, findRestoreRefusal } from '../../scheduler/index.ts';
 import { imaginedTask } from '../../tasks/hypothetical-task.ts';
+import { listMounts } from '../../tasks/mounts.ts';
 import { hostnameOf } from '../../tasks/name.ts';
-import { isMigration } from '../../tasks/releases/migration.ts';
 import { mayRunOn } from '../../tasks/task.ts';
-import { findDefinition, isRemote, listMounts } from '../../tasks/volumes/volumes.ts';
 import {
   findBackupRecord,
   findPresentCopy,
@@ -28,6 +28,7 @@ import {
 import { isOutOfReach, listClaimedCopies, listOwners, type VolumeCopy } from '../../volumes/claims.ts';
 import { mayLiveOn } from '../../volumes/consumers.ts';
 import { listOwningSlots } from '../../volumes/data-notes.ts';
+import { findDefinition, isRemote } from '../../volumes/definitions.ts';
 import { findHomes } from '../../volumes/home.ts';
 import { listLostVolumes } from '../../volumes/lost.ts';
 import { usesAny } from '../../volumes/moves.ts';

@@ -2,11 +2,12 @@
  * Lists and prunes the images of all nodes. The store does not record those images, so each call
  * asks the nodes.
  */
+
+import { imageNameOf, neededImages } from '../../images/needed.ts';
 import { detailsToSend, type ImageList, type ImageOnNode } from '../../model/messages/image.ts';
 import type { NodeReply } from '../../model/messages/node-request.ts';
 import type { Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { imageNameOf, neededImages } from '../../tasks/images/needed.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 

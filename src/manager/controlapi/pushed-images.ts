@@ -3,15 +3,15 @@
  * that hold a copy.
  */
 
+import { readLimit } from '../../access/view.ts';
+import { pushedImage, shortName, usersByDigest, usersByReference } from '../../images/cluster-images.ts';
+import { ownsImage } from '../../images/ownership.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
 import { ownsName } from '../../model/access.ts';
 import { covers, pushedImagesMax } from '../../model/images/image.ts';
 import type { Image } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { ownsImage } from '../../tasks/access/images.ts';
-import { readLimit } from '../../tasks/access/view.ts';
-import { pushedImage, shortName, usersByDigest, usersByReference } from '../../tasks/images/cluster-images.ts';
 import type { Handler } from './context.ts';
 import { wasJustRemoved } from './removed-names.ts';
 

@@ -1,9 +1,9 @@
 /** Removes the images of a removed stack from the managers, and their copies from the nodes. */
 
+import { readLimit } from '../../access/view.ts';
+import { chooseStackCopies, chooseStackImages, type StackImages } from '../../images/stack-images.ts';
 import type { RemovedStackImages } from '../../model/messages/cluster-images.ts';
 import type { ImageOnNode } from '../../model/messages/image.ts';
-import { readLimit } from '../../tasks/access/view.ts';
-import { chooseStackCopies, chooseStackImages, type StackImages } from '../../tasks/images/stack-images.ts';
 import type { Store } from '../store/port.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 import { listImages, removeFromNodes } from './images.ts';

@@ -1,8 +1,8 @@
 /** The leader removes expired images, and holders that are no managers any more. */
 
+import { expiredImages, isOnAll } from '../../images/cluster-images.ts';
 import type { Image } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { expiredImages, isOnAll } from '../../tasks/images/cluster-images.ts';
 import { type ImagesOptions, managersOf } from './context.ts';
 
 /**

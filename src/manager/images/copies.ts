@@ -4,6 +4,7 @@
  * checked again.
  */
 
+import { pinnedDigest, pulledImages } from '../../images/cluster-images.ts';
 import { Backoff } from '../../lib/backoff.ts';
 import { isKind, messageOf } from '../../lib/errors.ts';
 import { Loop } from '../../lib/loop.ts';
@@ -13,7 +14,6 @@ import { isDigest } from '../../model/images/blob-store.ts';
 import { covers, type ImageSummary } from '../../model/images/image.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ChangeEvent } from '../../model/view.ts';
-import { pinnedDigest, pulledImages } from '../../tasks/images/cluster-images.ts';
 import { cleanUp } from './cleanup.ts';
 import { contentsOf, unlessIncomplete } from './contents.ts';
 import type { ImagesOptions } from './context.ts';

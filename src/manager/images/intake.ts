@@ -4,9 +4,9 @@
  */
 
 import { createHash } from 'node:crypto';
+import { describeUnneededImages } from '../../images/unneeded.ts';
 import { type BlobWriter, freePercent } from '../../model/images/blob-store.ts';
 import { PushError } from '../../model/messages/cluster-images.ts';
-import { describeUnneededImages } from '../../tasks/images/unneeded.ts';
 import type { ImagesOptions } from './context.ts';
 
 const checkEveryBytes = 4 * 1024 * 1024;

@@ -3,6 +3,7 @@
  * for its copies.
  */
 
+import { listCommits, pulledImages, usersByDigest } from '../../images/cluster-images.ts';
 import { ByteStream } from '../../lib/byte-stream.ts';
 import { deadline } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
@@ -10,7 +11,6 @@ import { ClusterError } from '../../lib/errors.ts';
 import type { ImageSummary } from '../../model/images/image.ts';
 import type { ClusterImageRow } from '../../model/messages/cluster-images.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
-import { listCommits, pulledImages, usersByDigest } from '../../tasks/images/cluster-images.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { type ImagesOptions, managersOf } from './context.ts';
 

@@ -2,11 +2,12 @@
  * Removes dangling builds early when the disk is short of room. Any manager may do so, since each
  * has its own disk.
  */
+
+import { danglingImages, pushGraceMs } from '../../images/cluster-images.ts';
 import { isKind } from '../../lib/errors.ts';
 import { freePercent, shortBelowPercent } from '../../model/images/blob-store.ts';
 import type { PrunedBuilds, PruneFilter } from '../../model/messages/cluster-images.ts';
 import type { Image } from '../../model/objects.ts';
-import { danglingImages, pushGraceMs } from '../../tasks/images/cluster-images.ts';
 import { contentsOf, unlessIncomplete } from './contents.ts';
 import type { ImagesOptions } from './context.ts';
 import type { Copies } from './copies.ts';

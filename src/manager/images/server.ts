@@ -1,11 +1,11 @@
 /** Serves blobs to other nodes. A worker reads only the images of its own tasks. */
 
+import { digestOf } from '../../images/cluster-images.ts';
 import { BoundedCache } from '../../lib/bounded-cache.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { Semaphore } from '../../lib/semaphore.ts';
 import type { BlobRequest, NodeStream } from '../../model/messages/node-stream.ts';
 import { noCopy, sendBlob } from '../../rpc/blobs.ts';
-import { digestOf } from '../../tasks/images/cluster-images.ts';
 import { isLive } from '../../tasks/task.ts';
 import { type Contents, contentsOf, unlessIncomplete } from './contents.ts';
 import type { ImagesOptions } from './context.ts';

@@ -1,13 +1,13 @@
 /** Gives a lasting hostname to the services that an earlier release has stored without one. */
 
+import { warnOfSuspendingSpec } from '../../access/suspension.ts';
 import { defined } from '../../lib/defined.ts';
 import type { Service } from '../../model/objects.ts';
 import { revisionsOf } from '../../model/releases/revisions.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
-import { addStableHostname, describeHostnameRisk, withHostname } from '../../model/volumes/hostname-risk.ts';
-import { warnOfSuspendingSpec } from '../../tasks/access/suspension.ts';
 import { getDefaultHostname } from '../../tasks/name.ts';
 import { hasContainer, isLive } from '../../tasks/task.ts';
+import { addStableHostname, describeHostnameRisk, withHostname } from '../../volumes/checks/hostname-risk.ts';
 import type { Store, Transaction } from '../store/port.ts';
 
 /** Gives each service whose data depends on its hostname that of its last task. */

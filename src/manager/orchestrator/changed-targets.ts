@@ -2,7 +2,7 @@
 
 import { withChangedTargets } from '../../model/services/changed-targets.ts';
 import type { ChangeEvent } from '../../model/view.ts';
-import { listOpenedTargets } from '../../tasks/ports/target-verdict.ts';
+import { listOpenedTargets } from '../../releases/target-verdict.ts';
 import { CommitLoop, type Step } from '../store/commit-loop.ts';
 import type { LeaderLoop, Transaction } from '../store/port.ts';
 import type { OrchestratorOptions } from './options.ts';

@@ -5,7 +5,7 @@
 import type { Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ChangeEvent } from '../../model/view.ts';
-import { isDependencyBack, listAbsentDependencies } from '../../tasks/absent-dependency.ts';
+import { isDependencyBack, listAbsentDependencies } from '../../releases/absent-dependency.ts';
 import { restartPolicyOf } from '../../tasks/restarts.ts';
 import { isServing } from '../../tasks/serving.ts';
 import { CommitLoop, type Step } from '../store/commit-loop.ts';

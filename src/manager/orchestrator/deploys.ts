@@ -8,15 +8,15 @@ import type { DeployOutcome, DeployRecord } from '../../model/releases/deploy-re
 import { findDeploy, getWriteTime } from '../../model/releases/deploys.ts';
 import { stackLabel } from '../../model/services/labels.ts';
 import type { ChangeEvent } from '../../model/view.ts';
-import { readStack, type Stack, withOutcome } from '../../tasks/releases/stack-return.ts';
-import { hasServed } from '../../tasks/releases/trial.ts';
+import { readStack, type Stack, withOutcome } from '../../releases/rollback/stack-return.ts';
+import { hasServed } from '../../releases/trial.ts';
 import {
   isHandingOver,
   listKeptRoutes,
   listUnreached,
   noteUnreached,
   noteUnreachedBefore,
-} from '../../tasks/releases/unreached-routes.ts';
+} from '../../releases/unreached-routes.ts';
 import { isRunningOn } from '../../tasks/task.ts';
 import type { Alarms } from '../store/alarms.ts';
 import { CommitLoop, type Step } from '../store/commit-loop.ts';

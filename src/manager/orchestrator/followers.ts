@@ -10,7 +10,7 @@ import { followedBy, hasNeighbours, mayFollow } from '../../tasks/neighbours.ts'
 import { mayMove } from '../../tasks/restarts.ts';
 import { isRunningOn } from '../../tasks/task.ts';
 import { isSettled } from '../../tasks/up-to-date.ts';
-import { ownsVolume } from '../../tasks/volumes/volumes.ts';
+import { ownsVolume } from '../../volumes/ownership.ts';
 import { CommitLoop, type Step } from '../store/commit-loop.ts';
 import type { LeaderLoop, Transaction } from '../store/port.ts';
 import { askToLeave } from '../writes/leave.ts';

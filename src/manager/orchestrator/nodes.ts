@@ -12,7 +12,7 @@ import { hasRoom, NodeInfo } from '../../scheduler/index.ts';
 import { acceptsLeave } from '../../tasks/leave.ts';
 import { isOnNode, isWanted } from '../../tasks/task.ts';
 import { isSettled } from '../../tasks/up-to-date.ts';
-import { waitsForData } from '../../tasks/volumes/volumes.ts';
+import { waitsForData } from '../../volumes/ownership.ts';
 import { type Alarms } from '../store/alarms.ts';
 import type { Step } from '../store/commit-loop.ts';
 import { CommitLoop } from '../store/commit-loop.ts';

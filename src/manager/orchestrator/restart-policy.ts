@@ -9,7 +9,7 @@
 import { effectiveRestartPolicy } from '../../model/defaults.ts';
 import type { Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
-import { isDependencyBack } from '../../tasks/absent-dependency.ts';
+import { isDependencyBack } from '../../releases/absent-dependency.ts';
 import { crashLoopRestarts, endOf, restartPolicyOf } from '../../tasks/restarts.ts';
 import { measureRunMs } from '../../tasks/work-duration.ts';
 

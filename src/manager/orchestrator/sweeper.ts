@@ -8,7 +8,7 @@ import type { TableName } from '../../model/objects.ts';
 import { fileKinds, neededVersions } from '../../model/services/file-versions.ts';
 import { isOneOff } from '../../model/services/one-off.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
-import { collectNeededFiles } from '../../tasks/releases/needed-files.ts';
+import { collectNeededFiles } from '../../releases/rollback/needed-files.ts';
 import { mayRunOn } from '../../tasks/task.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
 import { dropRevisions } from '../writes/revisions.ts';

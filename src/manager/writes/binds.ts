@@ -7,7 +7,7 @@ import type { Node, Task } from '../../model/objects.ts';
 import { type BindHome, bindHomesMax, bindsMax } from '../../model/volumes/bind.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { hasContainer, isLiveOn, isWanted } from '../../tasks/task.ts';
-import { expandSource, findStoredHome, listDataBinds } from '../../tasks/volumes/binds.ts';
+import { expandSource, findStoredHome, listDataBinds } from '../../volumes/binds.ts';
 import type { Transaction } from '../store/port.ts';
 
 /** Records what a task's new status says about its binds. */

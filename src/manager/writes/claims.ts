@@ -11,7 +11,6 @@ import type { ReportedVolume } from '../../model/volumes/volume.ts';
 import { reportedVolumesMax } from '../../model/volumes/volume.ts';
 import { hostnameOf, parseSlot } from '../../tasks/name.ts';
 import { hasContainer, isLive } from '../../tasks/task.ts';
-import { ownsVolume } from '../../tasks/volumes/volumes.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
 import {
   findDefect,
@@ -29,6 +28,7 @@ import type { VolumeConsumer } from '../../volumes/consumers.ts';
 import { getConsumer } from '../../volumes/consumers.ts';
 import { findActiveMove, usesAny } from '../../volumes/moves.ts';
 import { compareCopies, listLatest } from '../../volumes/order.ts';
+import { ownsVolume } from '../../volumes/ownership.ts';
 import type { Transaction } from '../store/port.ts';
 import { askToLeave } from './leave.ts';
 /** Stores the node's claim on the volume, or ends it if `claim` is undefined. */

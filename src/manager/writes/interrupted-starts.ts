@@ -6,7 +6,7 @@ import type { Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { type InterruptedStart, interruptedStartsMax } from '../../model/volumes/first-start.ts';
 import { hasContainer } from '../../tasks/task.ts';
-import { findSource, usesFilesOf } from '../../tasks/volumes/interrupted-starts.ts';
+import { findSource, usesFilesOf } from '../../volumes/interrupted-starts.ts';
 import type { Transaction } from '../store/port.ts';
 
 /** Records what a node's report of a task says about a first start. */

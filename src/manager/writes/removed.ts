@@ -14,8 +14,8 @@ import {
   type RemovedService,
   recordBytesMax,
 } from '../../model/volumes/removed.ts';
+import { describeRemoved, listOfStack } from '../../volumes/checks/removed.ts';
 import { listLeftVolumes } from '../../volumes/kept.ts';
-import { describeRemoved, listOfStack } from '../../volumes/removed.ts';
 import type { Transaction } from '../store/port.ts';
 
 /**

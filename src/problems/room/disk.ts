@@ -1,5 +1,7 @@
 /** What fills a node's disk, and the commands that would free it. Pure. */
 
+import { danglingImages } from '../../images/cluster-images.ts';
+import { offerImageRemoval } from '../../images/unneeded.ts';
 import { joinWithAnd } from '../../lib/listed.ts';
 import { humanSize } from '../../lib/text.ts';
 import { type FullDisk, type NetworkProblem, reportsOf, type VolumeSize } from '../../model/node.ts';
@@ -7,8 +9,6 @@ import type { Node, Task } from '../../model/objects.ts';
 import { type Advice, addAdvice, isSafeWay, offerCommand } from '../../model/problem-text.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { adviseLoss, isReady, offerDeletion, offerVolumeMove, prepareAdvice } from '../../scheduler/index.ts';
-import { danglingImages } from '../../tasks/images/cluster-images.ts';
-import { offerImageRemoval } from '../../tasks/images/unneeded.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { isOnNode } from '../../tasks/task.ts';
 import { getCopy, hasFiles, listConsumers, listRelatives, type VolumeCopy } from '../../volumes/claims.ts';

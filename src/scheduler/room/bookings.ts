@@ -8,8 +8,8 @@
 import type { Service, Task } from '../../model/objects.ts';
 import { isBetweenRuns } from '../../model/services/job.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
+import { collectUpstream } from '../../releases/dependencies.ts';
 import { imaginedTask } from '../../tasks/hypothetical-task.ts';
-import { collectUpstream } from '../../tasks/releases/dependencies.ts';
 import { isGlobal, parseSlotKey, slotKey, slotOf } from '../../tasks/slot.ts';
 import { isOnNode, waitOf } from '../../tasks/task.ts';
 import type { ClusterIndex } from '../cluster-index.ts';

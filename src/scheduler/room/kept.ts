@@ -8,7 +8,7 @@ import type { Service, Task } from '../../model/objects.ts';
 import type { KeptRoom } from '../../model/task.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { listAbsentDependencies } from '../../tasks/absent-dependency.ts';
+import { listAbsentDependencies } from '../../releases/absent-dependency.ts';
 import { startsAfresh } from '../../tasks/outcome.ts';
 import { keepsCrashing, mayMove, shouldRestart } from '../../tasks/restarts.ts';
 import { endedByItself, isKept, isOnNode, isWanted, waitOf } from '../../tasks/task.ts';

@@ -2,7 +2,7 @@
 import type { Node, Task } from '../../model/objects.ts';
 import { constraintsMatch } from '../../model/values/constraint.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { hasNamedVolume } from '../../tasks/volumes/volumes.ts';
+import { hasNamedVolume } from '../../tasks/mounts.ts';
 import { getConsumer } from '../../volumes/consumers.ts';
 import { findHomes } from '../../volumes/home.ts';
 import { filtersFor, firstRefusal } from '../filters.ts';

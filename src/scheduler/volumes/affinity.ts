@@ -13,10 +13,10 @@ import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { Move, MoveSpec } from '../../model/volumes/move.ts';
 import { listLockedNodeIds } from '../../model/volumes/volume-lock.ts';
+import { hasNamedVolume, listTaskVolumes, writesTo } from '../../tasks/mounts.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { isDeparting, isOnNode, isWanted } from '../../tasks/task.ts';
-import { listNeededSources, mayWriteToBind } from '../../tasks/volumes/binds.ts';
-import { hasNamedVolume, listLocalVolumes, listTaskVolumes, writesTo } from '../../tasks/volumes/volumes.ts';
+import { listNeededSources, mayWriteToBind } from '../../volumes/binds.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
 import {
   findDefect,
@@ -33,6 +33,7 @@ import { findHome, findHomes, findPreferredCopy, mayPartFrom } from '../../volum
 import { listLostVolumes } from '../../volumes/lost.ts';
 import { describeMoveSpec, findFailedMove, findMarkedVolume, findReported, usesAny } from '../../volumes/moves.ts';
 import { listLocks, listOperations, toLockOperation } from '../../volumes/operations.ts';
+import { listLocalVolumes } from '../../volumes/ownership.ts';
 import type { FilterName } from '../filters.ts';
 import type { NodeInfo } from '../node-info.ts';
 import { describeRefusal } from '../refusal-text.ts';

@@ -4,7 +4,7 @@ import { refused } from '../../lib/errors.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { ControlRequest } from '../../model/messages/control.ts';
 import { isOnNode } from '../../tasks/task.ts';
-import { findStoredHome, listNeededSources, listRunningTasks } from '../../tasks/volumes/binds.ts';
+import { findStoredHome, listNeededSources, listRunningTasks } from '../../volumes/binds.ts';
 import { isOutOfReach } from '../../volumes/claims.ts';
 import { getConsumer } from '../../volumes/consumers.ts';
 import { findDataWait } from '../../volumes/data-notes.ts';

@@ -11,13 +11,7 @@ import { isShuttingDown } from '../../tasks/halt.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { adviseAfterRemoval, adviseOnReturn } from '../../tasks/node-removal.ts';
 import { mayRunOn } from '../../tasks/task.ts';
-import {
-  expandSource,
-  findBindHome,
-  findStoredHome,
-  listDataBinds,
-  listNeededSources,
-} from '../../tasks/volumes/binds.ts';
+import { expandSource, findBindHome, findStoredHome, listDataBinds, listNeededSources } from '../../volumes/binds.ts';
 import { faultyAfterFailures, groupKey, type NodeInfo } from '../node-info.ts';
 import { describeRefusal } from '../refusal-text.ts';
 import { refusalAt } from '../schedule.ts';

@@ -14,9 +14,9 @@ import { TaskState } from '../../model/task-state.ts';
 import type { ReportedVolume } from '../../model/volumes/volume.ts';
 import { explainService } from '../../problems/explain.ts';
 import { dataNotes } from '../../problems/testing/data-notes.ts';
-import { ownsVolume } from '../../tasks/volumes/volumes.ts';
 import { getCopy, hasFiles } from '../../volumes/claims.ts';
 import { giveUpMove } from '../../volumes/moves.ts';
+import { ownsVolume } from '../../volumes/ownership.ts';
 import { forecast } from '../forecast.ts';
 
 const day = 24 * 3600_000;

@@ -20,9 +20,9 @@ import type { ChangedTarget } from '../../model/services/service.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { hostIpOf } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { findOwnTarget, listOwnRoutes } from '../releases/own-ports.ts';
 import { isHealthyOn } from '../serving.ts';
 import { isSameExceptPlacement, meetsSpec } from '../up-to-date.ts';
+import { findOwnTarget, listOwnRoutes } from './own-ports.ts';
 
 export interface PortWrite {
   readonly view: ClusterView;

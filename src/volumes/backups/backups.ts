@@ -10,7 +10,7 @@ import { humanDuration } from '../../model/values/duration.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { Claim } from '../../model/volumes/claim.ts';
 import { importUser } from '../../model/volumes/volume.ts';
-import { listMounts } from '../../tasks/volumes/volumes.ts';
+import { listMounts } from '../../tasks/mounts.ts';
 import type { VolumeCopy } from '../claims.ts';
 import { getCopy, hasFiles, isOutOfReach, listConsumers, listCopies, listRecordedConsumers } from '../claims.ts';
 import type { VolumeConsumer } from '../consumers.ts';

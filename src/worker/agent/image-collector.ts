@@ -3,6 +3,8 @@
  * image only if no task of this node has it and the leader has just confirmed that no service needs
  * it. Without a leader it removes nothing. It never removes an imported image by itself.
  */
+
+import { imageNameOf } from '../../images/needed.ts';
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
@@ -13,7 +15,6 @@ import type { AgentMessage, AssignedTask } from '../../model/messages/assignment
 import { type ImageFacts, type ImageInventory, imagesMax } from '../../model/messages/image.ts';
 import type { ImageQuestion } from '../../model/messages/node-request.ts';
 import type { NetworkProblem } from '../../model/objects.ts';
-import { imageNameOf } from '../../tasks/images/needed.ts';
 import type { DiskSpace, NodeImages, ProblemSource } from '../executor/port.ts';
 
 export interface ImageCollectorOptions {

@@ -1,9 +1,9 @@
 /** Breaks the product on purpose, to show that each check of one build can fail, also beside its exceptions. */
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import * as outcomes from '../../../src/tasks/releases/deploy-outcome.ts';
-import * as waits from '../../../src/tasks/releases/next.ts';
-import * as offers from '../../../src/tasks/releases/rollback-advice.ts';
-import * as returning from '../../../src/tasks/releases/stack-return.ts';
+import * as outcomes from '../../../src/releases/deploy-outcome.ts';
+import * as waits from '../../../src/releases/next.ts';
+import * as offers from '../../../src/releases/rollback/rollback-advice.ts';
+import * as returning from '../../../src/releases/rollback/stack-return.ts';
 import { completed, describeServer, describeShop } from '../releases/rig.ts';
 import * as invariant from '../waiting-writes.ts';
 import { listFindings } from './checks.ts';

@@ -1,6 +1,6 @@
 /** What a waiting write may do to data and to pushed images. */
 import { expect, test } from 'vitest';
-import { usersByReference } from '../../../src/tasks/images/cluster-images.ts';
+import { usersByReference } from '../../../src/images/cluster-images.ts';
 import { afterMigration, describeMigration } from './migrated-stack.ts';
 import { describeServer, Rig } from './rig.ts';
 

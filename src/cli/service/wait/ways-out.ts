@@ -4,9 +4,9 @@ import type { ApiService, Client } from '../../../client/index.ts';
 import { listed } from '../../../lib/listed.ts';
 import { problemsIn } from '../../../model/problem.ts';
 import { ownLabels } from '../../../model/services/labels.ts';
+import { migrationsOf } from '../../../releases/migration.ts';
 import { isAwaited } from '../../../stack/deploy/last-deploy.ts';
 import { isOneShot } from '../../../tasks/progress.ts';
-import { migrationsOf } from '../../../tasks/releases/migration.ts';
 
 interface Failure {
   /**

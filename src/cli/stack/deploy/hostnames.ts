@@ -5,9 +5,9 @@ import type { PlanResult } from '../../../model/messages/control.ts';
 import { hasSameImage } from '../../../model/services/renamed.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { dataFolderOf } from '../../../model/volumes/data-folders.ts';
-import { addStableHostname, withHostname } from '../../../model/volumes/hostname-risk.ts';
 import type { ServicePlan, StackPlan } from '../../../stack/convert.ts';
 import { listOrphans } from '../../../stack/deploy/operations.ts';
+import { addStableHostname, withHostname } from '../../../volumes/checks/hostname-risk.ts';
 
 /**
  * Adds the hostnames that the leader would add. A renamed service takes that of its old self, since

@@ -11,7 +11,7 @@ import { listProtections, listWholeFamilies, type Route, routeAddress } from '..
 import { clusterRoutes, routesOf } from '../../../model/routes/routing.ts';
 import { ownLabels, stackLabel } from '../../../model/services/labels.ts';
 import type { ClusterView } from '../../../model/view.ts';
-import type { ServiceWrite } from '../../../volumes/service-write.ts';
+import type { ServiceWrite } from '../../../volumes/checks/service-write.ts';
 
 interface OwnedRoute {
   readonly service: Pick<Service, 'id' | 'spec'>;

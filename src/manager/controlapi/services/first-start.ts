@@ -1,7 +1,7 @@
 /** `service accept-first-start`. */
 
 import { lookup } from '../../../model/lookup.ts';
-import { listInterruptedUses, listUnacceptedStarts } from '../../../tasks/volumes/interrupted-starts.ts';
+import { listInterruptedUses, listUnacceptedStarts } from '../../../volumes/interrupted-starts.ts';
 import { acceptInterruptedStarts } from '../../writes/interrupted-starts.ts';
 import type { Handler } from '../context.ts';
 

@@ -1,5 +1,6 @@
 /** Asks the nodes about files and ports for a transaction, which cannot wait for them itself. */
 
+import { limitView, readLimit, seesVolume } from '../../../access/view.ts';
 import { deadline } from '../../../lib/clock.ts';
 import { owns } from '../../../model/access.ts';
 import type { NodeReply } from '../../../model/messages/node-request.ts';
@@ -7,8 +8,7 @@ import type { PortFinding } from '../../../model/messages/ports.ts';
 import type { Task } from '../../../model/objects.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { listRemoved, type RemovedService } from '../../../model/volumes/removed.ts';
-import { limitView, readLimit, seesVolume } from '../../../tasks/access/view.ts';
-import type { Sight } from '../../../volumes/left-files.ts';
+import type { Sight } from '../../../volumes/checks/left-files.ts';
 import type { Transaction } from '../../store/port.ts';
 import type { ControlApiOptions } from '../context.ts';
 

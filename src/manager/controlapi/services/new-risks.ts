@@ -1,11 +1,11 @@
 /** Refuses a write of a service that newly puts stored data at risk, whichever client sends it. */
 
 import { invalid } from '../../../lib/errors.ts';
-import { judgeSecondServer, judgeSharedStorage } from '../../../volumes/database-risks.ts';
-import { judgeKeptVolumes } from '../../../volumes/kept-changes.ts';
-import { judgeRelativeDevice } from '../../../volumes/relative-device.ts';
-import type { Judge, ServiceWrite } from '../../../volumes/service-write.ts';
-import { judgeSplit } from '../../../volumes/split.ts';
+import { judgeSecondServer, judgeSharedStorage } from '../../../volumes/checks/database-risks.ts';
+import { judgeKeptVolumes } from '../../../volumes/checks/kept-changes.ts';
+import { judgeRelativeDevice } from '../../../volumes/checks/relative-device.ts';
+import type { Judge, ServiceWrite } from '../../../volumes/checks/service-write.ts';
+import { judgeSplit } from '../../../volumes/checks/split.ts';
 
 /**
  * `change`: somebody asks for a spec. `return`: a rollback, a start or a one-off uses a spec that

@@ -1,6 +1,6 @@
 /**
  * Decides whether a service gets a checked spec at once, or whether the spec waits beside it
- * (`tasks/releases/next.ts`). `turns.ts` makes the writes that wait.
+ * (`releases/next.ts`). `turns.ts` makes the writes that wait.
  */
 
 import { defined } from '../../../lib/defined.ts';
@@ -19,9 +19,9 @@ import { mergeSpecs } from '../../../model/services/merge-specs.ts';
 import { isUnreleased, isWaiting } from '../../../model/services/next-spec.ts';
 import type { AwaitedChange, NextSpec, WriteRecords } from '../../../model/services/service.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import { runsOnce } from '../../../tasks/releases/change.ts';
-import { isRun } from '../../../tasks/releases/dependencies.ts';
-import { migrationsOf } from '../../../tasks/releases/migration.ts';
+import { runsOnce } from '../../../releases/change.ts';
+import { isRun } from '../../../releases/dependencies.ts';
+import { migrationsOf } from '../../../releases/migration.ts';
 import {
   type AskedWrite,
   isInDeploy,
@@ -29,7 +29,7 @@ import {
   listOpenChanges,
   listUnreleasedTakers,
   noteChange,
-} from '../../../tasks/releases/next.ts';
+} from '../../../releases/next.ts';
 import type { Transaction } from '../../store/port.ts';
 import { queueWrite, writeWaitingRotation } from '../../writes/next.ts';
 import { omitNext, writeSpec } from '../../writes/service.ts';

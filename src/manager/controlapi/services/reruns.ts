@@ -10,10 +10,10 @@ import type { Service } from '../../../model/objects.ts';
 import { imageIn } from '../../../model/releases/image-pin.ts';
 import { hasSchedule } from '../../../model/services/job.ts';
 import type { ClusterView } from '../../../model/view.ts';
+import { runsOnce } from '../../../releases/change.ts';
+import { listDependencies } from '../../../releases/dependencies.ts';
+import { listOpenChanges, noteChange } from '../../../releases/next.ts';
 import { completionOf } from '../../../tasks/outcome.ts';
-import { runsOnce } from '../../../tasks/releases/change.ts';
-import { listDependencies } from '../../../tasks/releases/dependencies.ts';
-import { listOpenChanges, noteChange } from '../../../tasks/releases/next.ts';
 import { isJob } from '../../../tasks/slot.ts';
 import type { Transaction } from '../../store/port.ts';
 

@@ -1,5 +1,6 @@
 /** The warnings that a write of a service gives to every client. */
 
+import { warnOfSuspendingSpec } from '../../../access/suspension.ts';
 import { socketWarnings } from '../../../model/api-socket.ts';
 import { warnOfPrivateAliases } from '../../../model/networks/aliases.ts';
 import { isStopped } from '../../../model/services/stopped.ts';
@@ -8,8 +9,7 @@ import { spreadLevels } from '../../../model/values/constraint.ts';
 import { logWarnings } from '../../../model/values/log-options.ts';
 import { fixedHostPortsOf } from '../../../model/values/ports.ts';
 import { safeUpdateConfig } from '../../../model/volumes/data-folders.ts';
-import { warnOfSuspendingSpec } from '../../../tasks/access/suspension.ts';
-import { isDriverKnown, listOwnDrivers } from '../../../tasks/volumes/volumes.ts';
+import { isDriverKnown, listOwnDrivers } from '../../../volumes/definitions.ts';
 import type { Transaction } from '../../store/port.ts';
 import { routeWarnings } from '../routes/checks.ts';
 import { warnOfOddBlanks } from '../routes/exposure.ts';

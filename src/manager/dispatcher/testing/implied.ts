@@ -11,7 +11,7 @@ import { routesOf } from '../../../model/routes/routing.ts';
 import { stackLabel } from '../../../model/services/labels.ts';
 import { originOf } from '../../../model/services/one-off.ts';
 import type { ClusterView } from '../../../model/view.ts';
-import { identifyRelease } from '../../../tasks/releases/identity.ts';
+import { identifyRelease } from '../../../releases/identity.ts';
 
 type Item = Readonly<Record<string, unknown>>;
 

@@ -11,8 +11,7 @@ import { stackLabel } from '../../../model/services/labels.ts';
 import { isStopped } from '../../../model/services/stopped.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import type { ClusterView } from '../../../model/view.ts';
-import { completionOf } from '../../../tasks/outcome.ts';
-import { bringsNewCode, getChangeTime, hasBegun, listTasks, runsOnce } from '../../../tasks/releases/change.ts';
+import { bringsNewCode, getChangeTime, hasBegun, listTasks, runsOnce } from '../../../releases/change.ts';
 import {
   type Dependency,
   hasDependencies,
@@ -22,12 +21,13 @@ import {
   listDependencies,
   listRequiredMigrations,
   putDependenciesFirst,
-} from '../../../tasks/releases/dependencies.ts';
-import { findDeployedRevision } from '../../../tasks/releases/deploy-progress.ts';
-import { hasRun, isCancelled, isRolledBack, revisedAt } from '../../../tasks/releases/migration.ts';
-import { listOpenChanges } from '../../../tasks/releases/next.ts';
-import { sameRelease } from '../../../tasks/releases/rotation.ts';
-import { getTrial, judgeRevisions } from '../../../tasks/releases/trial.ts';
+} from '../../../releases/dependencies.ts';
+import { findDeployedRevision } from '../../../releases/deploy-progress.ts';
+import { hasRun, isCancelled, isRolledBack, revisedAt } from '../../../releases/migration.ts';
+import { listOpenChanges } from '../../../releases/next.ts';
+import { sameRelease } from '../../../releases/rotation.ts';
+import { getTrial, judgeRevisions } from '../../../releases/trial.ts';
+import { completionOf } from '../../../tasks/outcome.ts';
 import { endOf } from '../../../tasks/restarts.ts';
 import { isJob } from '../../../tasks/slot.ts';
 import { isLive } from '../../../tasks/task.ts';

@@ -10,7 +10,7 @@ import { findHistory } from '../../../model/releases/deploys.ts';
 import { stackLabel } from '../../../model/services/labels.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { ClusterView } from '../../../model/view.ts';
-import { hasBegun, listTasks } from '../../../tasks/releases/change.ts';
+import { hasBegun, listTasks } from '../../../releases/change.ts';
 
 /** Stored since 0.6.0. The lists have the names of dependencies. */
 export interface Hold {

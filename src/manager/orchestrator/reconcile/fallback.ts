@@ -9,7 +9,7 @@ import type { TaskSpec } from '../../../model/spec.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { isDataMount } from '../../../model/volumes/data.ts';
-import { migrationsOf } from '../../../tasks/releases/migration.ts';
+import { migrationsOf } from '../../../releases/migration.ts';
 import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
 import { slotOf } from '../../../tasks/slot.ts';
 import { endedByItself, mayHaveStarted } from '../../../tasks/task.ts';

@@ -7,7 +7,7 @@ import type { Node, Task } from '../../../model/objects.ts';
 import { isUpdated } from '../../../model/releases/update.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import { isShuttingDown } from '../../../tasks/halt.ts';
-import { listOwedPorts } from '../../../tasks/releases/awaited-ports.ts';
+import { listOwedPorts } from '../../../tasks/ports/awaited-ports.ts';
 import { isServing, isServingOn, listOpenPorts } from '../../../tasks/serving.ts';
 import { isLiveOn, isLost, isWanted } from '../../../tasks/task.ts';
 import { isOutdated } from '../../../tasks/up-to-date.ts';

@@ -9,7 +9,7 @@ import { effectiveUpdateConfig } from '../../../model/defaults.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import type { ClusterView } from '../../../model/view.ts';
-import { listOwedPorts, workedSince } from '../../../tasks/releases/awaited-ports.ts';
+import { listOwedPorts, workedSince } from '../../../tasks/ports/awaited-ports.ts';
 import { isEnding } from '../../../tasks/serving.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { skipStopWait } from '../../../tasks/stopping.ts';

@@ -15,7 +15,7 @@ import { manualRollbackMessage, respecced, rolledBack } from '../../../model/rel
 import { jobStatusAfter } from '../../../model/services/job.ts';
 import type { ClusterSpec, EndpointSpec, NodeSpec, Resources, ServiceSpec, TaskSpec } from '../../../model/spec.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
-import { noteAbsentDependency } from '../../../tasks/absent-dependency.ts';
+import { noteAbsentDependency } from '../../../releases/absent-dependency.ts';
 import { reported } from '../../../tasks/report.ts';
 import { createAllocator } from '../../allocator/index.ts';
 import { createTurnsLoop } from '../../controlapi/index.ts';

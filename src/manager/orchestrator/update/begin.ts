@@ -7,7 +7,7 @@ import { nonEmpty } from '../../../lib/defined.ts';
 import type { Node, Service, Task, UpdateOrder } from '../../../model/objects.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import type { ClusterView } from '../../../model/view.ts';
-import { listPortsToAwait } from '../../../tasks/releases/awaited-ports.ts';
+import { listPortsToAwait } from '../../../tasks/ports/awaited-ports.ts';
 import { isServing } from '../../../tasks/serving.ts';
 import { hasContainer, isWanted, mayRunOn } from '../../../tasks/task.ts';
 import { hasOtherLimit, isOutdated } from '../../../tasks/up-to-date.ts';

@@ -10,7 +10,7 @@ import { Signal } from '../../../lib/signal.ts';
 import type { AssignedTask } from '../../../model/messages/assignment.ts';
 import type { TaskClaim } from '../../../model/volumes/claim.ts';
 import { listKeptNames } from '../../../model/volumes/kept.ts';
-import { writesTo } from '../../../tasks/volumes/volumes.ts';
+import { writesTo } from '../../../tasks/mounts.ts';
 import type { NodeVolumes } from '../../executor/port.ts';
 import { VolumeReports } from './reports.ts';
 

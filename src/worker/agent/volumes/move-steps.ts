@@ -5,9 +5,9 @@ import { defined } from '../../../lib/defined.ts';
 import { ClusterError, invalid, refused, toClusterError } from '../../../lib/errors.ts';
 import { SerialQueues } from '../../../lib/serial-queue.ts';
 import type { ManagerStream, MoveStep, Pass, TaskTryout } from '../../../model/messages/node-stream.ts';
+import { hasTakenPlaceOf } from '../../../model/volumes/old-copies.ts';
 import { isLocalVolume, type VolumeFacts } from '../../../model/volumes/volume.ts';
 import { displayName } from '../../../tasks/name.ts';
-import { hasTakenPlaceOf } from '../../../tasks/volumes/old-copies.ts';
 import type { Dependencies, Executor, NodeVolumes, Transfer, VolumeMoves } from '../../executor/port.ts';
 import { checkBinds } from './bind-watch.ts';
 
