@@ -27,7 +27,7 @@ import { publishMode } from '../model/values/ports.ts';
 import type { ClusterView } from '../model/view.ts';
 import { omitKeptMounts } from '../model/volumes/kept.ts';
 import { isNamedVolume } from '../model/volumes/volume.ts';
-import { getFollowed, judgeTrial } from '../releases/trial.ts';
+import { findTrial, getFollowed } from '../releases/trial.ts';
 import { isLive } from '../tasks/task.ts';
 import { listFiles, listServiceNeeds, type Need, nameNeeds, ownImageAdvice } from './needs.ts';
 import { isOwnVolume } from './view.ts';
@@ -47,8 +47,8 @@ export function listLastingCauses(
   services: Iterable<Service> = view.list('service'),
 ): readonly Cause[] {
   return [
-    ...[...services].flatMap((service) => judgeService(view, limit, service)),
-    ...judgeSettings(view, limit, view.cluster()?.spec.Labels),
+    ...[...services].flatMap((service) => listServiceCauses(view, limit, service)),
+    ...listSettingsCauses(view, limit, view.cluster()?.spec.Labels),
   ];
 }
 
@@ -61,8 +61,8 @@ export function listCauses(view: ClusterView, limit: Limit, now: number): readon
   if (lasting.length > 0) return lasting;
   const waysBack = [...view.list('service')].filter(isUpdating).flatMap((service) => listWaysBack(view, service, now));
   return [
-    ...listRunningSpecs(view).flatMap((spec) => judgeSpec(view, limit, spec, 'a task of')),
-    ...waysBack.flatMap((spec) => judgeSpec(view, limit, spec, 'a possible rollback of')),
+    ...listRunningSpecs(view).flatMap((spec) => listSpecCauses(view, limit, spec, 'a task of')),
+    ...waysBack.flatMap((spec) => listSpecCauses(view, limit, spec, 'a possible rollback of')),
   ];
 }
 
@@ -96,7 +96,7 @@ export function listWaysBack(
   for (const revision of revisions.toReversed()) {
     if (revision.number !== next) continue;
     specs.push(withPresentNetworks(view, id, revision.spec));
-    if (judgeTrial(revision.trial, revision.spec, view.tasksOfService(id), now) === undefined) break;
+    if (findTrial(revision.trial, revision.spec, view.tasksOfService(id), now) === undefined) break;
     next = getFollowed(revision);
   }
   return specs;
@@ -162,13 +162,20 @@ export function listSuspendingNeeds(view: ClusterView, spec: ServiceSpec, now: n
 }
 
 /** Judges a service's spec, or else the waiting one, which would run what the access writes. */
-function judgeService(view: ClusterView, limit: Limit, service: Service): readonly Cause[] {
-  const causes = judgeSpec(view, limit, service.spec);
+function listServiceCauses(view: ClusterView, limit: Limit, service: Service): readonly Cause[] {
+  const causes = listSpecCauses(view, limit, service.spec);
   const waiting = getWaitingSpec(service);
-  return causes.length > 0 || waiting === undefined ? causes : judgeSpec(view, limit, waiting, 'the waiting update of');
+  return causes.length > 0 || waiting === undefined
+    ? causes
+    : listSpecCauses(view, limit, waiting, 'the waiting update of');
 }
 
-export function judgeSpec(view: ClusterView, limit: Limit, spec: ServiceSpec, subject = 'service'): readonly Cause[] {
+export function listSpecCauses(
+  view: ClusterView,
+  limit: Limit,
+  spec: ServiceSpec,
+  subject = 'service',
+): readonly Cause[] {
   if (owns(limit, spec)) {
     const needs = listServiceNeeds(view, limit, spec);
     return needs.length === 0 ? [] : [{ text: `${subject} ${spec.Name} has ${nameNeeds(needs)}`, needs }];
@@ -178,7 +185,7 @@ export function judgeSpec(view: ClusterView, limit: Limit, spec: ServiceSpec, su
   return needs.length === 0 ? [] : [{ text, needs }];
 }
 
-export function judgeSettings(view: ClusterView, limit: Limit, labels: Labels | undefined): readonly Cause[] {
+export function listSettingsCauses(view: ClusterView, limit: Limit, labels: Labels | undefined): readonly Cause[] {
   return secretSettings.flatMap(({ label: setting }) => {
     const secret = view.secretByName(setting.read(labels));
     if (secret === undefined || !owns(limit, secret.spec)) return [];

@@ -3,7 +3,7 @@ import { ClusterError } from '../lib/errors.ts';
 import type { LimitedAccess } from '../model/access.ts';
 import type { Labels, ServiceSpec } from '../model/spec.ts';
 import type { ClusterView } from '../model/view.ts';
-import { type Cause, judgeSettings, judgeSpec, listCauses, listLimited } from './causes.ts';
+import { type Cause, listCauses, listLimited, listSettingsCauses, listSpecCauses } from './causes.ts';
 import { type Caller, findRemedy, formatRemedy, type Remedy } from './remedies.ts';
 
 const causesShownMax = 5;
@@ -25,7 +25,7 @@ export function explainSuspension(view: ClusterView, access: LimitedAccess, now:
 /** Warns a user with full access of the limited accesses that this spec suspends. */
 export function warnOfSuspendingSpec(view: ClusterView, spec: ServiceSpec, now: number): readonly string[] {
   return listLimited(view, now).flatMap((access) =>
-    describeCauses({ view, access, now }, judgeSpec(view, access.limit, spec)),
+    describeCauses({ view, access, now }, listSpecCauses(view, access.limit, spec)),
   );
 }
 
@@ -34,7 +34,7 @@ export function warnOfSuspendingSpec(view: ClusterView, spec: ServiceSpec, now: 
  */
 export function warnOfSuspendingSettings(view: ClusterView, labels: Labels, now: number): readonly string[] {
   return listLimited(view, now).flatMap((access) =>
-    describeCauses({ view, access, now }, judgeSettings(view, access.limit, labels)),
+    describeCauses({ view, access, now }, listSettingsCauses(view, access.limit, labels)),
   );
 }
 

@@ -10,7 +10,7 @@ import { type ClusterView } from '../model/view.ts';
 import { runsOnce } from '../releases/change.ts';
 import { isCancelled, isMigration, listDependants, migrationsOf } from '../releases/migration.ts';
 import { adviseRollback } from '../releases/rollback/rollback-advice.ts';
-import { isStartOnTrial, judgeCurrentRevision } from '../releases/trial.ts';
+import { getTriedRevision, isStartOnTrial } from '../releases/trial.ts';
 import { givenUpTasks } from '../tasks/outcome.ts';
 import { type Found, type ServiceFacts, serviceCommands } from './facts.ts';
 
@@ -69,7 +69,7 @@ function findFailedRun(view: ClusterView, names: readonly string[]): Task | unde
  * Marks a migration's failure as the cause of its problems. Once the migration is cancelled, its
  * failure is only advice, which causes no notification.
  */
-export function judgeAsMigration({ view, now, service }: ServiceFacts, found: readonly Found[]): readonly Found[] {
+export function withMigrationCause({ view, now, service }: ServiceFacts, found: readonly Found[]): readonly Found[] {
   const { Name } = service.spec;
   if (!isStopped(service) && isCancelled(view, service)) {
     const text = `the ${isMigration(view, service) ? 'migration' : 'job'} ${Name} has not succeeded, and its deploy was rolled back; it runs only when you deploy that version again, or a new one`;
@@ -97,7 +97,7 @@ export function judgeAsMigration({ view, now, service }: ServiceFacts, found: re
  */
 export function adviseOnFailedStart({ view, now, service }: ServiceFacts, found: readonly Found[]): readonly Found[] {
   if (!isStartOnTrial(service) || isPaused(service) || !found.some(isFailure)) return found;
-  if (judgeCurrentRevision(view, service, now).trial === undefined) return found;
+  if (getTriedRevision(view, service, now).trial === undefined) return found;
   const back = adviseRollback(view, service, now);
   return found.map((one) => (isFailure(one) ? addSteps(one, back) : one));
 }

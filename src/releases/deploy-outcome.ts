@@ -22,14 +22,20 @@ import { endOf } from '../tasks/restarts.ts';
 import { isHealthy } from '../tasks/serving.ts';
 import { isJob } from '../tasks/slot.ts';
 import { awaitsFirstTask, getChangeTime, listTasks } from './change.ts';
-import { followVerdict, judgeService, missedDeadline, type Progress, waitsForDependency } from './deploy-progress.ts';
+import {
+  findServiceProgress,
+  followVerdict,
+  missedDeadline,
+  type Progress,
+  waitsForDependency,
+} from './deploy-progress.ts';
 import { migrationsOf } from './migration.ts';
-import { judgeCrashes, judgeKeptRoutes } from './start-verdict.ts';
-import { isHandingOver, judgeReach } from './unreached-routes.ts';
+import { findCrashVerdict, findUnchangedRoutesVerdict } from './start-verdict.ts';
+import { findReachVerdict, isHandingOver } from './unreached-routes.ts';
 
 const messageCharsMax = 400;
 
-interface Judged extends Progress {
+interface ServiceProgress extends Progress {
   readonly service: Service;
   readonly name: string;
   readonly isOneTime: boolean;
@@ -56,7 +62,7 @@ export function collectOneTime(services: readonly Service[]): ReadonlySet<Servic
 }
 
 /** Judges the deploy that the stack with these services is on. */
-export function judgeDeploy(
+export function findDeployOutcome(
   view: ClusterView,
   services: readonly Service[],
   deploy: DeployRecord,
@@ -64,7 +70,7 @@ export function judgeDeploy(
 ): DeployOutcome {
   const { outcome: known } = deploy;
   if (known?.state === 'worked') return known;
-  const all = judgeServices(view, services, deploy, now);
+  const all = listServiceProgress(view, services, deploy, now);
   const select = (...states: readonly Progress['state'][]) => all.filter(({ state }) => states.includes(state));
   const [served, behind] = [select('served'), select('open', 'blocked', 'failed')];
   const names = new Set(all.map(({ name }) => name));
@@ -91,7 +97,7 @@ export function judgeDeploy(
   return { state: 'unfinished', services: behind.slice(0, failuresMax).map(({ name }) => name), ...facts };
 }
 
-function describeFailure({ name, state, message = '' }: Judged): DeployFailure {
+function describeFailure({ name, state, message = '' }: ServiceProgress): DeployFailure {
   return {
     service: name,
     message: ellipsis(message, messageCharsMax),
@@ -112,22 +118,27 @@ function describeCauses(found: readonly DeployFailure[]): Omit<DeployOutcome, 's
 }
 
 /** Whether the service will work or fail by itself. A stopped one waits for its start. */
-function isUnderWay({ state, service }: Judged): boolean {
+function isUnderWay({ state, service }: ServiceProgress): boolean {
   return state === 'open' && !isStopped(service);
 }
 
 /** Judges each service by itself, and then by the rules that depend on the others. */
-function judgeServices(
+function listServiceProgress(
   view: ClusterView,
   services: readonly Service[],
   deploy: DeployRecord,
   now: number,
-): readonly Judged[] {
+): readonly ServiceProgress[] {
   const oneTime = collectOneTime(services);
-  const alone = services.flatMap((service): Judged | [] => {
+  const alone = services.flatMap((service): ServiceProgress | [] => {
     if (findPoint(service, deploy.number) === undefined) return [];
     const isOneTime = oneTime.has(service);
-    return { ...judgeService(view, service, deploy, { now, isOneTime }), service, name: service.spec.Name, isOneTime };
+    return {
+      ...findServiceProgress(view, service, deploy, { now, isOneTime }),
+      service,
+      name: service.spec.Name,
+      isOneTime,
+    };
   });
   const readyAt = alone
     .flatMap(({ state, service }) => (state === 'served' ? listTasks(view, service) : []))
@@ -135,14 +146,14 @@ function judgeServices(
     .reduce((last, at) => Math.max(last, at), deploy.at);
   const moment = { view, deploy, now, readyAt };
   const rules = [failCrashing, failUnstarted, blockDependants, failClosedRoutes, failUnreached];
-  return rules.reduce<readonly Judged[]>((all, rule) => rule(all, moment), alone);
+  return rules.reduce<readonly ServiceProgress[]>((all, rule) => rule(all, moment), alone);
 }
 
 /** Fails the new services that keep crashing, unless they may be waiting for one that starts. */
-function failCrashing(all: readonly Judged[], { view, now, readyAt }: Moment): readonly Judged[] {
+function failCrashing(all: readonly ServiceProgress[], { view, now, readyAt }: Moment): readonly ServiceProgress[] {
   const verdicts = new Map(
     all.flatMap((one) => {
-      const verdict = one.isStarting && isUnderWay(one) ? judgeCrashes(view, one.service, now, readyAt) : undefined;
+      const verdict = one.isStarting && isUnderWay(one) ? findCrashVerdict(view, one.service, now, readyAt) : undefined;
       return verdict === undefined ? [] : [[one, followVerdict(verdict)] as const];
     }),
   );
@@ -154,10 +165,10 @@ function failCrashing(all: readonly Judged[], { view, now, readyAt }: Moment): r
  * Fails the services that have got no task started within their deadline, counted from when the
  * others work. This ends a wait for a node or a dependency that was broken before the deploy.
  */
-function failUnstarted(all: readonly Judged[], { view, now, readyAt }: Moment): readonly Judged[] {
+function failUnstarted(all: readonly ServiceProgress[], { view, now, readyAt }: Moment): readonly ServiceProgress[] {
   const unstarted = new Set(all.filter((one) => one.isStarting && isUnderWay(one) && hasNotBegun(view, one)));
   if (isAnotherUnderWay(all, [...unstarted])) return all;
-  const isLate = ({ service }: Judged): boolean =>
+  const isLate = ({ service }: ServiceProgress): boolean =>
     now - Math.max(readyAt, getChangeTime(service)) >=
     ownLabels.progressDeadline.read(service.spec.Labels) + effectiveUpdateConfig(service.spec.UpdateConfig).monitorMs;
   return all.map((one) => (unstarted.has(one) && isLate(one) ? { ...one, ...missedDeadline } : one));
@@ -167,7 +178,7 @@ function failUnstarted(all: readonly Judged[], { view, now, readyAt }: Moment): 
  * Marks the new services whose first tasks wait for a dependency that has failed. They start after
  * all if its earlier version runs, or is on its way back.
  */
-function blockDependants(all: readonly Judged[], { view }: Moment): readonly Judged[] {
+function blockDependants(all: readonly ServiceProgress[], { view }: Moment): readonly ServiceProgress[] {
   const failed = all
     .filter(({ state }) => state === 'failed' || state === 'blocked')
     .filter(({ service }) => !isUpdating(service) && !listTasks(view, service).some(isHealthy));
@@ -181,32 +192,35 @@ function blockDependants(all: readonly Judged[], { view }: Moment): readonly Jud
 }
 
 /** Fails a service that the deploy has left alone, if the others work and its route has closed. */
-function failClosedRoutes(all: readonly Judged[], { view, deploy, now, readyAt }: Moment): readonly Judged[] {
+function failClosedRoutes(
+  all: readonly ServiceProgress[],
+  { view, deploy, now, readyAt }: Moment,
+): readonly ServiceProgress[] {
   const { closedBefore, number } = deploy;
   if (closedBefore === undefined || all.some(({ state }) => state !== 'served' && state !== 'idle')) return all;
   return all.map((one) => {
     if (findPoint(one.service, number)?.isChanged || closedBefore.includes(one.name)) return one;
-    const verdict = judgeKeptRoutes(view, one.service, now, readyAt);
+    const verdict = findUnchangedRoutesVerdict(view, one.service, now, readyAt);
     return verdict === undefined ? one : { ...one, ...followVerdict(verdict) };
   });
 }
 
 /** Keeps a service open, and then fails it, while a proxy does not reach its route. */
-function failUnreached(all: readonly Judged[], { view, deploy, now }: Moment): readonly Judged[] {
+function failUnreached(all: readonly ServiceProgress[], { view, deploy, now }: Moment): readonly ServiceProgress[] {
   return all.map((one) => {
     if (one.state !== 'served' && one.state !== 'idle') return one;
-    const verdict = judgeReach(one.service, deploy, now);
+    const verdict = findReachVerdict(one.service, deploy, now);
     if (verdict !== undefined) return { ...one, ...followVerdict(verdict) };
     return isHandingOver(view, one.service, deploy, now) ? { ...one, state: 'open', isInPart: true } : one;
   });
 }
 
-function hasNotBegun(view: ClusterView, { service }: Judged): boolean {
+function hasNotBegun(view: ClusterView, { service }: ServiceProgress): boolean {
   return listTasks(view, service).length === 0 || awaitsFirstTask(view, service);
 }
 
 /** Whether a service is under way that is neither one of these, nor depends on one. */
-function isAnotherUnderWay(all: readonly Judged[], these: readonly Judged[]): boolean {
+function isAnotherUnderWay(all: readonly ServiceProgress[], these: readonly ServiceProgress[]): boolean {
   const related = new Set([...these, ...findDependants(all, these, isUnderWay).keys()]);
   return all.some((one) => isUnderWay(one) && !related.has(one));
 }
@@ -216,11 +230,11 @@ function isAnotherUnderWay(all: readonly Judged[], these: readonly Judged[]): bo
  * Gives each the name of that dependency.
  */
 function findDependants(
-  all: readonly Judged[],
-  roots: readonly Judged[],
-  counts: (one: Judged) => boolean,
-): ReadonlyMap<Judged, string> {
-  const found = new Map<Judged, string>();
+  all: readonly ServiceProgress[],
+  roots: readonly ServiceProgress[],
+  counts: (one: ServiceProgress) => boolean,
+): ReadonlyMap<ServiceProgress, string> {
+  const found = new Map<ServiceProgress, string>();
   if (roots.length === 0) return found;
   const edges = all.filter(counts).flatMap((one) => {
     const { Labels } = getWaitingSpec(one.service) ?? one.service.spec;

@@ -25,8 +25,8 @@ import { isCancelled, isMigration } from './migration.ts';
 import { findNextWait } from './next.ts';
 import { findReleaseWait, hasMissedDeadline } from './order.ts';
 import { sameRelease } from './rotation.ts';
-import { judgeStart } from './start-verdict.ts';
-import { getTrial, hasAnyServed, hasServed, hasWorked, judgeTrial } from './trial.ts';
+import { findStartVerdict } from './start-verdict.ts';
+import { findTrial, getTrial, hasAnyServed, hasServed, hasWorked } from './trial.ts';
 
 export interface Progress {
   /** `idle`: it has nothing to show. `blocked`: it waits for another service, which has failed. */
@@ -57,18 +57,20 @@ export function findDeployedRevision(
 }
 
 /** Judges a service of the present deploy. `isOneTime`: it is a migration or a one-time job. */
-export function judgeService(
+export function findServiceProgress(
   view: ClusterView,
   service: Service,
   deploy: DeployRecord,
   { now, isOneTime }: { readonly now: number; readonly isOneTime: boolean },
 ): Progress {
   const point = findPoint(service, deploy.number);
-  if (service.next?.records.step !== undefined && point?.isChanged) return judgeWaitingWrite(view, service, now);
+  if (service.next?.records.step !== undefined && point?.isChanged) return findWaitingWriteProgress(view, service, now);
   if (point?.isWaiting) return fail('its waiting update was dropped');
-  if (isOneTime) return judgeRun(view, service, deploy, now);
+  if (isOneTime) return findRunProgress(view, service, deploy, now);
   const isJudged = point?.isChanged === true || isSetOff(view, service, deploy);
-  return isJudged ? judgeChange(view, service, deploy.number, now) : judgeLeftAlone(view, service, deploy);
+  return isJudged
+    ? findChangeProgress(view, service, deploy.number, now)
+    : findUnchangedProgress(view, service, deploy);
 }
 
 /** Whether the service's first tasks wait for a dependency. */
@@ -90,7 +92,7 @@ function isSetOff(view: ClusterView, service: Service, { waitingBefore }: Deploy
   });
 }
 
-function judgeWaitingWrite(view: ClusterView, service: Service, now: number): Progress {
+function findWaitingWriteProgress(view: ClusterView, service: Service, now: number): Progress {
   const wait = findNextWait(view, service, now);
   if (wait?.hasFailed !== true) return { state: 'open' };
   const isRefused = service.next?.failure !== undefined && service.next.failure.dependency === undefined;
@@ -101,7 +103,7 @@ function judgeWaitingWrite(view: ClusterView, service: Service, now: number): Pr
  * Lets a deploy wait for an update that it has found under way, as that of a detached deploy, since
  * its file asks for that code too. A service that is in trouble already says nothing about it.
  */
-function judgeLeftAlone(view: ClusterView, service: Service, { asked, at }: DeployRecord): Progress {
+function findUnchangedProgress(view: ClusterView, service: Service, { asked, at }: DeployRecord): Progress {
   const { updateStatus: status } = service;
   if (asked === undefined || status === undefined || isStopped(service)) return { state: 'idle' };
   const { startedAt = 0, pausedAt = 0, cause } = status;
@@ -127,37 +129,37 @@ function hasItsCode(view: ClusterView, service: Service, deploy: number): boolea
     : sameRelease(service, then, present);
 }
 
-function judgeRun(view: ClusterView, job: Service, { number, asked, at }: DeployRecord, now: number): Progress {
+function findRunProgress(view: ClusterView, job: Service, { number, asked, at }: DeployRecord, now: number): Progress {
   const isChanged = findPoint(job, number)?.isChanged === true;
   // An earlier run that nothing needs may be that of a job which has left the file.
   const isEarlier = !isChanged && asked !== undefined && (job.jobStatus?.lastExecution ?? at) < at;
   if (hasSchedule(job.spec.Labels) || (isEarlier && !isMigration(view, job))) return { state: 'idle' };
-  if (!hasItsCode(view, job, number)) return judgeReplaced(view, job, number, now);
+  if (!hasItsCode(view, job, number)) return findReplacedProgress(view, job, number, now);
   const completion = completionOf(view, job);
   if (completion === 'succeeded') return { state: isChanged ? 'served' : 'idle' };
   if (isCancelled(view, job)) return isChanged ? fail('it was cancelled') : { state: 'idle' };
   if (completion === 'failed' || isPaused(job)) return describeEnd(view, job);
   if (isOff(job) && !isStopped(job)) return { state: 'idle' };
-  return judgeWait(view, job, now) ?? judgeDeadline(view, job, now);
+  return findBlockedProgress(view, job, now) ?? findProgressByDeadline(view, job, now);
 }
 
-function judgeChange(view: ClusterView, service: Service, deploy: number, now: number): Progress {
+function findChangeProgress(view: ClusterView, service: Service, deploy: number, now: number): Progress {
   const { spec } = service;
-  if (!hasItsCode(view, service, deploy)) return judgeReplaced(view, service, deploy, now);
+  if (!hasItsCode(view, service, deploy)) return findReplacedProgress(view, service, deploy, now);
   if (hasSchedule(spec.Labels)) return { state: 'idle' };
   if (isPaused(service)) return describeEnd(view, service);
   const tasks = listTasks(view, service).filter((task) => isUpToDate(task, service, view));
-  const isOnTrial = judgeTrial(getTrial(service), spec, tasks, now) !== undefined;
+  const isOnTrial = findTrial(getTrial(service), spec, tasks, now) !== undefined;
   if (isOff(service) && isOnTrial && tasks.length > 0) return fail('it was turned off before it had worked');
   const hasProof = hasWorked(view, service, now) || tasks.some((task) => hasServed(task, spec, now));
   if (isOff(service)) return { state: hasProof ? 'served' : 'idle' };
   if (serviceOutcome(view, service) === 'failed') return describeEnd(view, service);
-  const wait = judgeWait(view, service, now);
+  const wait = findBlockedProgress(view, service, now);
   if (wait !== undefined) return wait;
   if (isUpdating(service) || listOutdatedTasks(view, service).length > 0) return { state: 'open' };
   const hasAny = hasProof || (isUpdated(service) && !isOnTrial);
   if (hasAny && !lacksReplica(view, service, tasks, now)) return { state: 'served' };
-  return { ...judgeDeadline(view, service, now), isInPart: hasAny };
+  return { ...findProgressByDeadline(view, service, now), isInPart: hasAny };
 }
 
 /** Says why a service has paused its update, or gets no further task. */
@@ -184,12 +186,12 @@ function lacksReplica(view: ClusterView, service: Service, tasks: readonly Task[
   return slots.length - unproven.length < replicasOf(service.spec);
 }
 
-function judgeDeadline(view: ClusterView, service: Service, now: number): Progress {
+function findProgressByDeadline(view: ClusterView, service: Service, now: number): Progress {
   return hasMissedDeadline(view, service, now) ? missedDeadline : { state: 'open', isStarting: true };
 }
 
 /** Judges a service that has lost the code of the deploy since: by hand, or by its own rollback. */
-function judgeReplaced(view: ClusterView, service: Service, deploy: number, now: number): Progress {
+function findReplacedProgress(view: ClusterView, service: Service, deploy: number, now: number): Progress {
   const given = findDeployedRevision(view, service, deploy);
   if (given?.outcome === 'rolled back') return fail(service.updateStatus?.cause ?? 'its update was rolled back');
   if (given?.outcome === 'paused') return fail('its update has paused');
@@ -201,8 +203,8 @@ function judgeReplaced(view: ClusterView, service: Service, deploy: number, now:
 }
 
 /** Says what keeps the service's tasks from starting or from serving, if anything does. */
-function judgeWait(view: ClusterView, service: Service, now: number): Progress | undefined {
-  const verdict = judgeStart(view, service, now);
+function findBlockedProgress(view: ClusterView, service: Service, now: number): Progress | undefined {
+  const verdict = findStartVerdict(view, service, now);
   if (verdict !== undefined) return followVerdict(verdict);
   const wait = findReleaseWait(view, service, now);
   return wait && (wait.hasFailed ? { state: 'blocked', message: wait.text } : { state: 'open' });

@@ -25,7 +25,7 @@ import { isUpToDate } from '../tasks/up-to-date.ts';
 import { listInterruptedUses } from '../volumes/interrupted-starts.ts';
 import { getChangeTime, hasWorked, listTasks, runsOnce } from './change.ts';
 import { revisedAt } from './migration.ts';
-import { judgeChangedTargets } from './target-verdict.ts';
+import { findChangedTargetsVerdict } from './target-verdict.ts';
 import { hasWorked as hasEverServed } from './trial.ts';
 
 /** How long tasks must keep failing. An image may be on its way, pushed beside the deploy. */
@@ -40,20 +40,22 @@ export const otherPortMs = 60_000;
 const returnMs = 60_000;
 
 /** Returns the verdict on the service's present spec. Undefined: nothing speaks against it. */
-export function judgeStart(view: ClusterView, service: Service, now: number): StartVerdict | undefined {
+export function findStartVerdict(view: ClusterView, service: Service, now: number): StartVerdict | undefined {
   // An update has its own verdict, and is first left to end.
   if (isStopped(service) || isUpdating(service)) return undefined;
-  const verdict = judgeFirstStart(view, service) ?? judgeFailedStarts(view, service);
+  const verdict = findFirstStartVerdict(view, service) ?? findFailedStartsVerdict(view, service);
   // A deploy's service may need the deploy's other services, so the deploy judges its crashes.
-  const crashes = service.deployed === undefined ? judgeCrashes(view, service, now) : undefined;
-  return verdict ?? (crashes?.HasFailed ? crashes : judgePorts(view, service, now));
+  const crashes = service.deployed === undefined ? findCrashVerdict(view, service, now) : undefined;
+  return verdict ?? (crashes?.HasFailed ? crashes : findPortsVerdict(view, service, now));
 }
 
 /** A route's failure comes first. Its doubt comes last, since not every command waits for it. */
-function judgePorts(view: ClusterView, service: Service, now: number): StartVerdict | undefined {
-  const routed = judgeRoutedPorts(view, service, now);
+function findPortsVerdict(view: ClusterView, service: Service, now: number): StartVerdict | undefined {
+  const routed = findRoutedPortsVerdict(view, service, now);
   if (routed?.HasFailed || service.changedTargets === undefined) return routed;
-  return judgeChangedTargets(view, service, now, { listenMs, otherPortMs: getOtherPortMs(service.spec) }) ?? routed;
+  return (
+    findChangedTargetsVerdict(view, service, now, { listenMs, otherPortMs: getOtherPortMs(service.spec) }) ?? routed
+  );
 }
 
 /**
@@ -61,7 +63,12 @@ function judgePorts(view: ClusterView, service: Service, now: number): StartVerd
  * `readyAt`: since when all that it may need works. It gets at least one attempt after that,
  * however long its back-off has grown. A service with its own deadline gets all of that time.
  */
-export function judgeCrashes(view: ClusterView, service: Service, now: number, readyAt = 0): StartVerdict | undefined {
+export function findCrashVerdict(
+  view: ClusterView,
+  service: Service,
+  now: number,
+  readyAt = 0,
+): StartVerdict | undefined {
   const { spec, updateStatus } = service;
   if (updateStatus !== undefined || hasOwnDeadline(spec) || runsOnce(view, service)) return undefined;
   const tasks = listTasks(view, service).filter((task) => isUpToDate(task, service, view));
@@ -90,7 +97,7 @@ export function findListenDeadline(task: Task, { spec }: Service): number | unde
  * Judges the routes of a service that a deploy has left alone, and that worked before it. They may
  * be closed for a while after `since`, as when the service connects to its new database.
  */
-export function judgeKeptRoutes(
+export function findUnchangedRoutesVerdict(
   view: ClusterView,
   service: Service,
   now: number,
@@ -122,7 +129,7 @@ function listHealthyTasks(view: ClusterView, service: Service): readonly Task[] 
  * Fails a database that has started on the files of an interrupted first start, even if it is
  * healthy. Until a task of the present spec has started, the folder may yet turn out to be empty.
  */
-function judgeFirstStart(view: ClusterView, service: Service): StartVerdict | undefined {
+function findFirstStartVerdict(view: ClusterView, service: Service): StartVerdict | undefined {
   const last = listInterruptedUses(view, service).findLast(({ task }) => isUpToDate(task, service, view));
   if (last === undefined) return undefined;
   const Message = 'the database may be incomplete, because its first start was interrupted';
@@ -133,7 +140,7 @@ function judgeFirstStart(view: ClusterView, service: Service): StartVerdict | un
  * Fails a service that has never been updated and never run, if every slot that has had a node
  * keeps failing for a lasting reason. A service with its own deadline gets all of that time.
  */
-function judgeFailedStarts(view: ClusterView, service: Service): StartVerdict | undefined {
+function findFailedStartsVerdict(view: ClusterView, service: Service): StartVerdict | undefined {
   const { spec, updateStatus, workedVersion, specVersion } = service;
   if (updateStatus !== undefined || workedVersion === specVersion) return undefined;
   if (hasOwnDeadline(spec) || hasSchedule(spec.Labels)) return undefined;
@@ -160,12 +167,12 @@ function findHopelessStarts(task: Task): FailedStarts | undefined {
 }
 
 /** Returns the first failure among the ports of the service's routes, or else the first doubt. */
-function judgeRoutedPorts(view: ClusterView, service: Service, now: number): StartVerdict | undefined {
+function findRoutedPortsVerdict(view: ClusterView, service: Service, now: number): StartVerdict | undefined {
   const ports = listRoutedPorts(service.spec);
   if (ports.length === 0) return undefined;
   const running = listHealthyTasks(view, service);
   if (running.length === 0) return undefined;
-  const verdicts = ports.flatMap((port) => judgePort(view, port, running, service, now) ?? []);
+  const verdicts = ports.flatMap((port) => findPortVerdict(view, port, running, service, now) ?? []);
   return verdicts.find(({ HasFailed }) => HasFailed) ?? verdicts[0];
 }
 
@@ -173,7 +180,7 @@ function judgeRoutedPorts(view: ClusterView, service: Service, now: number): Sta
  * Fails a port that all tasks refuse while the program listens elsewhere. A program that listens
  * nowhere gets time to show where it will, and fails only a route that worked before its deploy.
  */
-function judgePort(
+function findPortVerdict(
   view: ClusterView,
   port: number,
   running: readonly Task[],

@@ -29,19 +29,19 @@ export function listOpenedTargets(view: ClusterView, service: Service): readonly
 }
 
 /** Returns the first failure among the changed targets, or else the first doubt. */
-export function judgeChangedTargets(
+export function findChangedTargetsVerdict(
   view: ClusterView,
   service: Service,
   now: number,
   patience: Patience,
 ): StartVerdict | undefined {
   const verdicts = listChangedTargets(service).flatMap(
-    (record) => judgeTarget(record, listReachedTasks(view, service, record), service, { now, ...patience }) ?? [],
+    (record) => findTargetVerdict(record, listReachedTasks(view, service, record), service, { now, ...patience }) ?? [],
   );
   return verdicts.find(({ HasFailed }) => HasFailed) ?? verdicts[0];
 }
 
-function judgeTarget(
+function findTargetVerdict(
   record: ChangedTarget,
   running: readonly Task[],
   service: Service,

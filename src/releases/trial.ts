@@ -51,7 +51,7 @@ export function isStartOnTrial(service: Service): boolean {
  * Returns the trial of `spec`, with what these tasks show added to it. Undefined: one of them has
  * served, or there was no trial.
  */
-export function judgeTrial(
+export function findTrial(
   trial: RevisionTrial | undefined,
   spec: ServiceSpec,
   tasks: Iterable<Task>,
@@ -115,20 +115,20 @@ export function canWrite({ TaskTemplate }: Pick<ServiceSpec, 'TaskTemplate'>, se
 type Tried = Omit<Revision, 'meta'>;
 
 /** Returns the present spec as a revision, with what a later rollback has to know of it. */
-export function judgeCurrentRevision(view: ClusterView, service: Service, now: number): Tried {
+export function getTriedRevision(view: ClusterView, service: Service, now: number): Tried {
   const { id, spec, previousSpec } = service;
-  const trial = judgeTrial(getTrial(service), spec, view.tasksOfService(id), now);
+  const trial = findTrial(getTrial(service), spec, view.tasksOfService(id), now);
   const follows = trial && findSourceRevision(revisionsOf(view, id), spec, previousSpec);
   return { ...currentRevision(service), ...defined({ trial, follows }) };
 }
 
 /** Lists all revisions, the present one last. Each has a `trial` if a rollback would skip it. */
-export function judgeRevisions(view: ClusterView, service: Service, now: number): readonly Tried[] {
+export function listTriedRevisions(view: ClusterView, service: Service, now: number): readonly Tried[] {
   const earlier = revisionsOf(view, service.id).map(({ trial, ...revision }) => ({
     ...revision,
-    ...defined({ trial: judgeTrial(trial, revision.spec, view.tasksOfService(service.id), now) }),
+    ...defined({ trial: findTrial(trial, revision.spec, view.tasksOfService(service.id), now) }),
   }));
-  return [...earlier, judgeCurrentRevision(view, service, now)];
+  return [...earlier, getTriedRevision(view, service, now)];
 }
 
 /** Finds the revisions that a rollback to revision `number` skips, and the one that it reaches. */
@@ -142,12 +142,12 @@ export function findSkip(
   // The way back may begin at the present revision, because a deploy that only tries the same spec
   // again makes no new one.
   if (number === (service.revision ?? 1) && mayHaveFailed(service))
-    revisions.set(number, judgeCurrentRevision(view, service, now));
+    revisions.set(number, getTriedRevision(view, service, now));
   const failed: Tried[] = [];
   let writer: Tried | undefined;
   let target = revisions.get(number ?? 0);
   for (; target !== undefined; target = revisions.get(getFollowed(target))) {
-    const trial = judgeTrial(target.trial, target.spec, view.tasksOfService(service.id), now);
+    const trial = findTrial(target.trial, target.spec, view.tasksOfService(service.id), now);
     if (trial === undefined) break;
     // A revision from before a recovery may have written data: the recovered store may have
     // forgotten that its tasks started.

@@ -66,7 +66,11 @@ export function noteUnreached(deploy: DeployRecord, names: readonly string[], no
 }
 
 /** Judges a service by that note. It gets as long as a route whose port has closed. */
-export function judgeReach({ spec }: Service, { unreached }: DeployRecord, now: number): StartVerdict | undefined {
+export function findReachVerdict(
+  { spec }: Service,
+  { unreached }: DeployRecord,
+  now: number,
+): StartVerdict | undefined {
   if (unreached?.services.includes(spec.Name) !== true) return undefined;
   const At = unreached.since + getReturnMs(spec.Labels);
   const Message = 'a proxy reaches no task of its route: see "tscluster route ls", and run "tscluster doctor"';

@@ -11,7 +11,7 @@ import { listen } from '../../src/api/index.ts';
 import { runContainer } from '../../src/api/testing/container.ts';
 import { TestApi } from '../../src/api/testing/fake-node.ts';
 import { allCommands, commandTree } from '../../src/cli/command-tree.ts';
-import { commandsByOutput, judgeLostOutput } from '../../src/cli/output/closed-pipe.ts';
+import { chooseReaction, commandsByOutput } from '../../src/cli/output/closed-pipe.ts';
 
 const main = fileURLToPath(new URL('../../src/cli/main.ts', import.meta.url));
 let folder: string;
@@ -91,6 +91,6 @@ test.each([
 });
 
 test('a closed stderr ends a log, but not a list or an archive, whose stdout may be a file', () => {
-  const reactions = ['log', 'list', 'data'].map((kind) => judgeLostOutput(kind, 'stderr', true));
+  const reactions = ['log', 'list', 'data'].map((kind) => chooseReaction(kind, 'stderr', true));
   expect(reactions).toEqual([{ exitsWith: 0 }, 'drop', 'drop']);
 });

@@ -170,7 +170,7 @@ test.each([
 
 test('against a leader that sends no verdict, the wait goes on', async () => {
   const rig = await open();
-  vi.spyOn(verdicts, 'judgeStart').mockReturnValue(undefined);
+  vi.spyOn(verdicts, 'findStartVerdict').mockReturnValue(undefined);
   recordReason('program');
   rig.services.api = describeNew('bad:1');
   const { code, text } = await deploy(rig, '--timeout 90s');

@@ -59,7 +59,7 @@ export function findOutputKind(command: string): OutputKind {
 type Reaction = 'drop' | 'fail-later' | { readonly exitsWith: number };
 
 /** Decides what follows a failed write. `isClosed` is false for other faults, as a full disk. */
-export function judgeLostOutput(kind: OutputKind, stream: StreamName, isClosed: boolean): Reaction {
+export function chooseReaction(kind: OutputKind, stream: StreamName, isClosed: boolean): Reaction {
   if (stream === 'stderr' && kind !== 'log' && kind !== 'program') return 'drop';
   if (kind === 'report') return isClosed ? 'drop' : 'fail-later';
   if (!isClosed || kind === 'data') return { exitsWith: exitCodes.failure };

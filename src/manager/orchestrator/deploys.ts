@@ -137,7 +137,7 @@ export class DeploysLoop extends CommitLoop {
         yield;
         continue;
       }
-      const judged = answer === undefined ? unasked : judgeWith(stack, answer);
+      const judged = answer === undefined ? unasked : withProxyAnswer(stack, answer);
       const waitMs = getPollMs(judged);
       this.#alarms.set(name, waitMs && clock.now() + waitMs);
       yield isNews(stack, judged) ? [{ name, ...(answer && { answer }) }] : undefined;
@@ -168,7 +168,7 @@ function needsAnswer(judged: Stack): boolean {
 }
 
 /** Judges the stack's present deploy with the proxies' answer. */
-function judgeWith(stack: Stack, { addresses, isFirst }: ProxyAnswer): Stack {
+function withProxyAnswer(stack: Stack, { addresses, isFirst }: ProxyAnswer): Stack {
   const { view, now, services, history } = stack;
   const change = (from: Stack, note: (deploy: DeployRecord, names: readonly string[]) => DeployRecord): Stack => {
     const deploys = from.history.deploys.map((one) =>
@@ -221,7 +221,7 @@ function keepOutcome(tx: Transaction, { name, answer }: Item): void {
   const keeper = stack?.services.find(({ stackHistory }) => stackHistory !== undefined);
   if (stack === undefined || keeper === undefined) return;
   const hasAnswer = answer?.deploy === stack.history.present && isOpen(stack);
-  const judged = hasAnswer ? judgeWith(stack, answer) : withOutcome(stack);
+  const judged = hasAnswer ? withProxyAnswer(stack, answer) : withOutcome(stack);
   // The stack has changed since it was judged, so the loop comes back to it.
   if (!hasAnswer && needsAnswer(judged)) return;
   writeHistory(tx, name, { ...judged.history, judged: { at: tx.now, writtenAt: getWriteTime(keeper) } });

@@ -11,7 +11,7 @@ type Reading = { readonly page: string; readonly fault?: never } | { readonly pa
 /** Caches the reading of each spec, which is safe because specs are immutable. */
 const readings = new WeakMap<ConfigSpec, Reading>();
 
-function judgePage({ Data, Templating }: ConfigSpec): Reading {
+function decodePage({ Data, Templating }: ConfigSpec): Reading {
   if (Templating !== undefined) return { fault: 'is a template, which only a task can expand' };
   const bytes = Buffer.from(Data, 'base64');
   if (bytes.length > errorPageBytesMax)
@@ -24,7 +24,7 @@ function judgePage({ Data, Templating }: ConfigSpec): Reading {
 }
 
 export function readPage(spec: ConfigSpec): Reading {
-  const reading = readings.get(spec) ?? judgePage(spec);
+  const reading = readings.get(spec) ?? decodePage(spec);
   readings.set(spec, reading);
   return reading;
 }

@@ -18,7 +18,7 @@ import { endedByItself } from '../../tasks/task.ts';
 import { listTasks } from '../change.ts';
 import { hasRun } from '../migration.ts';
 import { listRotated } from '../rotation.ts';
-import { hasServed, judgeRevisions } from '../trial.ts';
+import { hasServed, listTriedRevisions } from '../trial.ts';
 
 /** The cluster at one moment. */
 export interface Moment {
@@ -41,7 +41,7 @@ export function isRejected(moment: Moment, service: Service, version: FileVersio
   const { view, now } = moment;
   if (hasServedWith(view, service, version, now)) return false;
   const known = standings.get(moment) ?? new Map<string, Standing>();
-  const standing = known.get(version.ID) ?? judgeVersion(moment, version);
+  const standing = known.get(version.ID) ?? findStanding(moment, version);
   standings.set(moment, known.set(version.ID, standing));
   if (standing !== 'disputed') return standing === 'failed';
   const isEarlier = service.rotations?.some(({ revision, to }) => to.ID === version.ID && revision <= undone) === true;
@@ -53,7 +53,7 @@ export function isRejected(moment: Moment, service: Service, version: FileVersio
   );
 }
 
-function judgeVersion({ view, now }: Moment, version: FileVersion): Standing {
+function findStanding({ view, now }: Moment, version: FileVersion): Standing {
   if (!hasVersionFailed(view, version, now)) return 'sound';
   // A database reads its password only at its first start, so it serves with any.
   const isWitness = (one: Service): boolean =>
@@ -104,7 +104,7 @@ export function findLastServedVersion(
 
 /** Lists the revisions that a rollback would not skip, oldest first. */
 function listServedRevisions(view: ClusterView, service: Service, now: number): readonly Omit<Revision, 'meta'>[] {
-  return judgeRevisions(view, service, now).filter(({ trial }) => trial === undefined);
+  return listTriedRevisions(view, service, now).filter(({ trial }) => trial === undefined);
 }
 
 /**

@@ -21,7 +21,7 @@ import type { FileVersion } from '../../model/services/service.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { findDeployedRevision } from '../deploy-progress.ts';
 import { listRotated, sameRelease } from '../rotation.ts';
-import { judgeRevisions } from '../trial.ts';
+import { listTriedRevisions } from '../trial.ts';
 import { hasServedWith, isRejected, type Moment } from './failed-versions.ts';
 
 /** What the return of one service needs to know of its stack. */
@@ -83,7 +83,7 @@ function listUsedVersions(way: ServiceReturn): readonly FileVersion[] {
   const { stack, service, target } = way;
   const isOfTarget = ({ ID }: FileVersion): boolean => usesVersion(target.spec, ID);
   const rotated = (service.rotations ?? []).filter(({ to }) => !isOfTarget(to) && !hasFailed(way, to));
-  const worked = judgeRevisions(stack.view, service, stack.now).flatMap(({ number, spec, trial, outcome }) => {
+  const worked = listTriedRevisions(stack.view, service, stack.now).flatMap(({ number, spec, trial, outcome }) => {
     if (number <= target.number) return [];
     // The target's version may have been revoked before it came back, so it has to serve again.
     const hasServed = outcome === 'applied' && trial === undefined;

@@ -17,7 +17,7 @@ import { collectOneTime } from '../deploy-outcome.ts';
 import { findDeployedRevision } from '../deploy-progress.ts';
 import { isCancelled, isMigration, isRolledBack } from '../migration.ts';
 import { sameRelease } from '../rotation.ts';
-import { findSkip, judgeRevisions } from '../trial.ts';
+import { findSkip, listTriedRevisions } from '../trial.ts';
 import { hasVersionFailed } from './failed-versions.ts';
 import { listHandedBack } from './hand-back.ts';
 import {
@@ -100,7 +100,7 @@ function hasWayBack(view: ClusterView, service: Service, now: number): boolean {
  * That can be code that the service got while it was stopped, or a kept password with a typo.
  */
 export function adviseAfterRollback(view: ClusterView, service: Service, now: number): Problem['remedy'] {
-  const revisions = judgeRevisions(view, service, now);
+  const revisions = listTriedRevisions(view, service, now);
   const failed = revisions.filter(({ trial }) => trial !== undefined);
   if (revisions.at(-1)?.trial === undefined) return [];
   // A revision that was never tried has no trial, so also check that neither its code nor its files

@@ -26,11 +26,11 @@ import type { ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { listMountedVolumes } from '../../model/volumes/kept.ts';
 import { isOff, listRequiredMigrations } from '../dependencies.ts';
-import { collectOneTime, judgeDeploy } from '../deploy-outcome.ts';
+import { collectOneTime, findDeployOutcome } from '../deploy-outcome.ts';
 import { findDeployedRevision } from '../deploy-progress.ts';
 import { isRolledBack } from '../migration.ts';
 import { sameRelease } from '../rotation.ts';
-import { canWrite, judgeCurrentRevision, judgeRevisions } from '../trial.ts';
+import { canWrite, getTriedRevision, listTriedRevisions } from '../trial.ts';
 import { chooseFiles, isUpload, type StackRecord } from './later-files.ts';
 import type { WayBack } from './way-back.ts';
 
@@ -54,7 +54,7 @@ export function withOutcome(stack: Stack): Stack {
   const { view, now, services, history } = stack;
   if (history.returningTo !== undefined) return stack;
   const deploys = history.deploys.map((one) =>
-    one.number === history.present ? { ...one, outcome: judgeDeploy(view, services, one, now) } : one,
+    one.number === history.present ? { ...one, outcome: findDeployOutcome(view, services, one, now) } : one,
   );
   return { ...stack, history: { ...history, deploys } };
 }
@@ -119,7 +119,7 @@ export function isChangedByHand(stack: Stack, service: Service): boolean {
   if (deploys.toReversed().some(({ number }) => hasSpecOf(view, service, number))) return false;
   // The last rollback may have kept the rules of routes that its deploy did not have.
   if (isSameRelease(findReturn(stack, service, present)?.spec ?? service.spec, service.spec)) return false;
-  return hasWorked || judgeCurrentRevision(view, service, now).trial === undefined;
+  return hasWorked || getTriedRevision(view, service, now).trial === undefined;
 }
 
 /**
@@ -239,7 +239,7 @@ export function listLaterWriters({ view, now }: Stack, service: Service, deploy:
   const target = findDeployedRevision(view, service, deploy);
   if (target === undefined) return [];
   if (!canWrite(target.spec, service) && listMountedVolumes({ ...service, spec: target.spec }).length === 0) return [];
-  const revisions = judgeRevisions(view, service, now);
+  const revisions = listTriedRevisions(view, service, now);
   // The images before a rollback that has served were left then.
   const first = revisions.findLast(({ isRollback, trial }) => isRollback && trial === undefined)?.number ?? 0;
   const images = revisions

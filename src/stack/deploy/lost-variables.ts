@@ -41,7 +41,7 @@ export function planVariables({ uses }: LoadedStack, recorded: readonly string[]
  * excuse, since it is often meant for development. A variable without an effect on this deploy
  * passes.
  */
-export async function judgeLostVariables(
+export async function listLostVariableErrors(
   loaded: LoadedStack,
   recorded: readonly string[],
   builds: boolean,

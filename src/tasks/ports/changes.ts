@@ -43,7 +43,7 @@ interface PortChange {
 }
 
 /** Returns the refusal of a change that holds at once, if tasks listen only on the old port. */
-export function judgePortChanges(write: PortWrite): string | undefined {
+export function findPortChangeRefusal(write: PortWrite): string | undefined {
   const { view, service, examine } = write;
   if (!mayChangePorts(write)) return undefined;
   const spec = withLeavingRestart(service, write.spec);

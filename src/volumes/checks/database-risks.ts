@@ -48,7 +48,7 @@ interface SecondServer {
 const harm = 'two database servers on one folder destroy its data';
 const noServer = `give it the label ${ownLabels.database.name}=false (in a stack file, under deploy.labels)`;
 
-export function judgeSecondServer({ view, id, spec, before }: ServiceWrite): string | undefined {
+export function findSecondServerRefusal({ view, id, spec, before }: ServiceWrite): string | undefined {
   const listOthers = (place: DataPlace) => listPossibleUsers(view, place);
   const found = listSecondServers(view, { id, spec }, listOthers);
   const known = before && found.length > 0 ? listSecondServers(view, before, listOthers) : [];
@@ -73,7 +73,7 @@ export function warnOfSecondServer(view: ClusterView, service: Service): readonl
 }
 
 /** Refuses a database on shared storage that could start beside a task on a cut-off node. */
-export function judgeSharedStorage({ view, id, spec, before }: ServiceWrite): string | undefined {
+export function findSharedStorageRefusal({ view, id, spec, before }: ServiceWrite): string | undefined {
   const findOpenPlace = (subject: Subject): DataPlace | undefined => {
     const place = databaseOf(subject.spec) && findDataPlace(view, subject);
     const mayMove = !isGlobal(subject) && !isOnOneHost(view, subject.spec);

@@ -25,7 +25,7 @@ import { findOwnRecord } from './removed.ts';
 import type { ServiceWrite } from './service-write.ts';
 
 /** Refuses a second replica, which would not have the kept files. */
-export function judgeKeptVolumes(write: ServiceWrite): string | undefined {
+export function findKeptVolumeRefusal(write: ServiceWrite): string | undefined {
   const { view, spec, before } = write;
   const isSingle = (one: ServiceSpec): boolean => replicasOf(scaleToMax(one)) <= 1;
   if (isSingle(spec)) return undefined;

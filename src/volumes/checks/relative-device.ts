@@ -14,7 +14,7 @@ interface RelativeMount {
   readonly device: string;
 }
 
-export function judgeRelativeDevice({ spec, before }: ServiceWrite): string | undefined {
+export function findRelativeDeviceRefusal({ spec, before }: ServiceWrite): string | undefined {
   const known = before === undefined ? [] : listRelativeMounts(before.spec).map(({ device }) => device);
   const added = listRelativeMounts(spec).filter(({ device }) => !known.includes(device));
   if (added.length === 0) return undefined;

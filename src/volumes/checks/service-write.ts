@@ -18,4 +18,4 @@ export interface ServiceWrite {
  * Says why a write is refused and what to add to the spec, or returns undefined. A judge refuses
  * only a risk that the service did not have before, so that what runs already can still be changed.
  */
-export type Judge = (write: ServiceWrite) => string | undefined;
+export type FindRefusal = (write: ServiceWrite) => string | undefined;

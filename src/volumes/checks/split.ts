@@ -41,7 +41,7 @@ interface Split extends UsedVolume {
  * Refuses a write that splits a volume, if no spec says whether one folder is meant. Neither answer
  * is a safe default: uploads need one folder, and the members of etcd each their own.
  */
-export function judgeSplit({ view, id, spec, before }: ServiceWrite): string | undefined {
+export function findSplitRefusal({ view, id, spec, before }: ServiceWrite): string | undefined {
   const lastSize = before && replicasOf(atLastSize(before));
   const written: VolumeUser = { id, spec, lastSize, keptVolumes: before?.keptVolumes };
   const names = new Set([written, before ?? []].flat().flatMap((one) => listLastingVolumes(view, imaginedTask(one))));

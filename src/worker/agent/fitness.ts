@@ -99,7 +99,7 @@ export class Fitness implements ProblemSource {
   }
 
   #report(): void {
-    const problem = this.#judge();
+    const problem = this.#findProblem();
     if (this.#cancel === undefined || problem?.message === this.#problem?.message) return;
     this.#problem = problem;
     if (problem === undefined) this.#options.log.info('this node can start tasks again');
@@ -111,7 +111,7 @@ export class Fitness implements ProblemSource {
    * Returns why this node cannot start tasks, if there is a reason. The texts have no figure that
    * changes, because each new text is a write to the store.
    */
-  #judge(): NetworkProblem | undefined {
+  #findProblem(): NetworkProblem | undefined {
     if (this.#misses.runtime > missesMax.runtime)
       return unfit('runtime', 'containerd does not answer (see "journalctl -u containerd")');
     if (this.#misses.disk > missesMax.disk)

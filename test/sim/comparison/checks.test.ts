@@ -11,7 +11,7 @@ import type { Action, Ending, List } from './list.ts';
 import { playList } from './player.ts';
 
 const { findNextWait } = waits;
-const { judgeDeploy } = outcomes;
+const { findDeployOutcome } = outcomes;
 const { findReturn } = returning;
 
 afterEach(() => void vi.restoreAllMocks());
@@ -89,8 +89,8 @@ describe('the exit code, the history and what runs', () => {
   });
 
   test('a history that calls a crash worked is found', async () => {
-    vi.spyOn(outcomes, 'judgeDeploy').mockImplementation((...question) => {
-      const outcome = judgeDeploy(...question);
+    vi.spyOn(outcomes, 'findDeployOutcome').mockImplementation((...question) => {
+      const outcome = findDeployOutcome(...question);
       return outcome.state === 'failed' ? { state: 'worked', services: [] } : outcome;
     });
     expect(await find(describeList(crash))).toContain(
@@ -99,8 +99,8 @@ describe('the exit code, the history and what runs', () => {
   });
 
   test('a history that calls a good release failed is found', async () => {
-    vi.spyOn(outcomes, 'judgeDeploy').mockImplementation((view, services, record, ...rest) => {
-      const outcome = judgeDeploy(view, services, record, ...rest);
+    vi.spyOn(outcomes, 'findDeployOutcome').mockImplementation((view, services, record, ...rest) => {
+      const outcome = findDeployOutcome(view, services, record, ...rest);
       return outcome.state === 'worked' && record.number > 1 ? { state: 'failed', services: ['shop_web'] } : outcome;
     });
     const finding = 'agreement: the deploy of step 1 exits with 1, but all its services serve';

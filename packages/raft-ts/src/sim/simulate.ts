@@ -25,7 +25,7 @@ export interface Run {
 }
 
 const faultsMs = 25_000;
-const judgeSteps = 400_000;
+const checkStepsMax = 400_000;
 
 /**
  * Simulates a whole group, first with faults and then without. The run depends only on its options.
@@ -72,13 +72,13 @@ async function play(world: World, clients: Clients): Promise<void> {
   faults.stop();
   clients.stop();
   await new Liveness(world, churn, clients).run();
-  judge(world, clients);
+  checkHistory(world, clients);
   if (world.violation !== undefined) throw world.violation;
 }
 
 /** Checks invariant 13: what clients saw could have come from one register at a time. */
-function judge(world: World, clients: Clients): void {
-  const { verdict, explanation } = checkLinearizable(registers, clients.history, { maxSteps: judgeSteps });
+function checkHistory(world: World, clients: Clients): void {
+  const { verdict, explanation } = checkLinearizable(registers, clients.history, { maxSteps: checkStepsMax });
   if (verdict === 'not-linearizable') world.violate(13, `the history is not linearizable: ${explanation}`);
   world.hit(`history ${verdict}`);
 }

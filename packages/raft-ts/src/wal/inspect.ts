@@ -127,7 +127,7 @@ class Inspection {
       const hasMore = this.#scan === undefined || this.#newest?.content === 'end-of-segment';
       if (ahead.length === 0 || !hasMore) break;
     }
-    this.#judgeNewest();
+    this.#checkNewest();
     const base = this.#snapshot?.index ?? 0;
     if (this.#range !== undefined && this.#range.first > base + 1) {
       this.#corrupt(this.#directory, 0, missing(base + 1, this.#range.first - 1));
@@ -241,7 +241,7 @@ class Inspection {
     this.#range = { first: inside ? range.first : first, last };
   }
 
-  #judgeNewest(): void {
+  #checkNewest(): void {
     const scan = this.#scan;
     if (scan === undefined) return;
     const path = segmentPath(this.#directory, this.#done);

@@ -130,7 +130,7 @@ export async function scanSegment(
     next = { sequence: next.sequence + 1, previousCrc: found.crc };
   }
   const suspect = { position, next, segment };
-  const tail = (await cutOf(source, last, suspect)) ?? (await judge(source, suspect));
+  const tail = (await cutOf(source, last, suspect)) ?? (await classifyTail(source, suspect));
   return { end: position, next, last, tail };
 }
 
@@ -162,7 +162,7 @@ interface Suspect {
   readonly segment: ReadSegmentHeader;
 }
 
-async function judge(source: Source, suspect: Suspect): Promise<Tail> {
+async function classifyTail(source: Source, suspect: Suspect): Promise<Tail> {
   const { position } = suspect;
   const end = await source.endOfContent(position);
   if (end === position) return { kind: 'clean' };

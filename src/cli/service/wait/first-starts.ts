@@ -25,7 +25,7 @@ export class FirstStarts {
    * Fails the outcome if the command has begun the interrupted start, or has created or deployed a
    * change of its database. Other commands go through, since they may be part of a repair.
    */
-  judge(outcome: Outcome): void {
+  failIfInterrupted(outcome: Outcome): void {
     const { service, target, verdict } = outcome;
     if (service === undefined) return;
     const writtenAt = this.#writtenAt.get(outcome) ?? findWriteTime(target, service);

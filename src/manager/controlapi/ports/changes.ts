@@ -10,7 +10,7 @@ import { withChangedTargets } from '../../../model/services/changed-targets.ts';
 import type { ChangedTarget } from '../../../model/services/service.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { ClusterView } from '../../../model/view.ts';
-import { judgePortChanges, listTargetsToAwait } from '../../../tasks/ports/changes.ts';
+import { findPortChangeRefusal, listTargetsToAwait } from '../../../tasks/ports/changes.ts';
 import type { Transaction } from '../../store/port.ts';
 import type { Inquiry } from '../services/inquiry.ts';
 
@@ -26,7 +26,7 @@ interface Update {
  * Errors: `invalid`.
  */
 export function refuseWrongPorts(inquiry: Inquiry, update: Update): void {
-  const refusal = judgePortChanges({ ...update, examine: inquiry.examine });
+  const refusal = findPortChangeRefusal({ ...update, examine: inquiry.examine });
   if (refusal !== undefined) throw invalid(refusal);
 }
 
@@ -45,19 +45,20 @@ export function recordChangedTargets(tx: Transaction, id: string, records: reado
 }
 
 /** Lists the refusals of a deploy's changed ports. `after` has all its writes. */
-export async function judgePlannedPorts(
+export async function listPortRefusals(
   inquiry: Inquiry,
   { before, after }: { readonly before: ClusterView; readonly after: ClusterView },
   { services = [] }: PlanRequest,
 ): Promise<readonly RefusedService[]> {
-  const judge = (): readonly RefusedService[] =>
+  const listRefused = (): readonly RefusedService[] =>
     [...new Set(services.flatMap(({ id }) => id ?? []))].flatMap((id) => {
       const [service, spec] = [before.get('service', id), after.get('service', id)?.spec];
-      const reason = service && spec && judgePortChanges({ view: before, service, spec, examine: inquiry.examine });
+      const reason =
+        service && spec && findPortChangeRefusal({ view: before, service, spec, examine: inquiry.examine });
       return spec === undefined || reason === undefined ? [] : { name: spec.Name, reason };
     });
-  judge();
+  listRefused();
   if (!inquiry.isOpen) return [];
   await inquiry.ask();
-  return judge();
+  return listRefused();
 }

@@ -42,7 +42,11 @@ export function refuseOpenPaths({ view, id, spec, before }: ServiceWrite): void 
  * Lists the refusals of a whole deploy, for the paths that its file can protect. Only the end
  * counts, because single steps may leave a path open below a rule that is about to go.
  */
-export function judgeOpenPaths(before: ClusterView, after: ClusterView, plan: PlanRequest): readonly RefusedService[] {
+export function listOpenPathRefusals(
+  before: ClusterView,
+  after: ClusterView,
+  plan: PlanRequest,
+): readonly RefusedService[] {
   const { stack, services = [], strays = [] } = plan;
   if (stack === undefined || services.length === 0) return [];
   return listNewOpenPaths(clusterRoutes(before), clusterRoutes(after))

@@ -20,7 +20,11 @@ import { wouldWaitInDeploy } from '../services/queue.ts';
  * Lists the refusals for the routes that a pruned service serves, and that the plan gives to a
  * service which cannot serve them at once. `after` has all writes of the plan.
  */
-export function judgeRenames(before: ClusterView, after: Transaction, plan: PlanRequest): readonly RefusedService[] {
+export function listRenameRefusals(
+  before: ClusterView,
+  after: Transaction,
+  plan: PlanRequest,
+): readonly RefusedService[] {
   const pruned = (plan.removedServices ?? []).flatMap((name) => before.serviceByName(name) ?? []);
   if (pruned.length === 0) return [];
   // A redirect needs no task.

@@ -1,11 +1,11 @@
 /** Refuses a write of a service that newly puts stored data at risk, whichever client sends it. */
 
 import { invalid } from '../../../lib/errors.ts';
-import { judgeSecondServer, judgeSharedStorage } from '../../../volumes/checks/database-risks.ts';
-import { judgeKeptVolumes } from '../../../volumes/checks/kept-changes.ts';
-import { judgeRelativeDevice } from '../../../volumes/checks/relative-device.ts';
-import type { Judge, ServiceWrite } from '../../../volumes/checks/service-write.ts';
-import { judgeSplit } from '../../../volumes/checks/split.ts';
+import { findSecondServerRefusal, findSharedStorageRefusal } from '../../../volumes/checks/database-risks.ts';
+import { findKeptVolumeRefusal } from '../../../volumes/checks/kept-changes.ts';
+import { findRelativeDeviceRefusal } from '../../../volumes/checks/relative-device.ts';
+import type { FindRefusal, ServiceWrite } from '../../../volumes/checks/service-write.ts';
+import { findSplitRefusal } from '../../../volumes/checks/split.ts';
 
 /**
  * `change`: somebody asks for a spec. `return`: a rollback, a start or a one-off uses a spec that
@@ -14,11 +14,11 @@ import { judgeSplit } from '../../../volumes/checks/split.ts';
 export type WriteKind = 'change' | 'return';
 
 /** Neither answer to a split is right for a database, so the refusal of its servers wins. */
-const judgeReplicas: Judge = (write) => judgeSecondServer(write) ?? judgeSplit(write);
+const findReplicasRefusal: FindRefusal = (write) => findSecondServerRefusal(write) ?? findSplitRefusal(write);
 
-const judges: Readonly<Record<WriteKind, readonly Judge[]>> = {
-  change: [judgeRelativeDevice, judgeKeptVolumes, judgeReplicas, judgeSharedStorage],
-  return: [judgeSecondServer],
+const judges: Readonly<Record<WriteKind, readonly FindRefusal[]>> = {
+  change: [findRelativeDeviceRefusal, findKeptVolumeRefusal, findReplicasRefusal, findSharedStorageRefusal],
+  return: [findSecondServerRefusal],
 };
 
 /** Lists all reasons to refuse the write, each with its way on. */

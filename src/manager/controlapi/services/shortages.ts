@@ -48,12 +48,16 @@ export class Shortages {
   /** Lists the warnings for a spec, which takes the place of the stored one of its name. */
   list(spec: ServiceSpec): string[] {
     const networks = networksOf(spec.TaskTemplate).flatMap((id) => this.#view.get('network', id) ?? []);
-    return [...networks.map((one) => this.#judgeNetwork(one, spec)), this.#judgeNodes(spec), this.#judgePorts(spec)]
+    return [
+      ...networks.map((one) => this.#findAddressShortage(one, spec)),
+      this.#findNodeShortage(spec),
+      this.#findPortShortage(spec),
+    ]
       .filter((text) => text !== undefined)
       .map((text) => `service ${spec.Name} cannot start in full: ${text}`);
   }
 
-  #judgeNetwork(network: Network, spec: ServiceSpec): string | undefined {
+  #findAddressShortage(network: Network, spec: ServiceSpec): string | undefined {
     const view = this.#view;
     const { Name, Driver } = network.spec;
     const error =
@@ -69,7 +73,7 @@ export class Shortages {
     return `network ${Name} has ${capacity} addresses, and its tasks and virtual IPs need ${needed}: run fewer tasks on it, or use a network with a larger subnet`;
   }
 
-  #judgeNodes(spec: ServiceSpec): string | undefined {
+  #findNodeShortage(spec: ServiceSpec): string | undefined {
     const view = this.#view;
     const count = (one: ServiceSpec): number => {
       const tasks = one.TaskTemplate.Networks?.some(({ Target }) => isPseudoNetwork(Target)) ? 0 : tasksOf(view, one);
@@ -84,7 +88,7 @@ export class Shortages {
     return `a node has addresses for ${containersMax} containers, and the cluster would have ${needed} on ${plural(nodes.length, 'node')}: run fewer tasks, or add nodes`;
   }
 
-  #judgePorts(spec: ServiceSpec): string | undefined {
+  #findPortShortage(spec: ServiceSpec): string | undefined {
     const { first, last } = dynamicPorts;
     const listIngress = (one: ServiceSpec) =>
       (one.EndpointSpec?.Ports ?? []).filter((port) => publishMode(port) === 'ingress');

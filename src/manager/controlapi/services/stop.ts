@@ -18,7 +18,7 @@ import { hasData } from '../../../model/volumes/data.ts';
 import { listTasks } from '../../../releases/change.ts';
 import { describeFailed, findWayBack } from '../../../releases/rollback/way-back.ts';
 import { sameRelease } from '../../../releases/rotation.ts';
-import { hasAnyServed, judgeRevisions } from '../../../releases/trial.ts';
+import { hasAnyServed, listTriedRevisions } from '../../../releases/trial.ts';
 import { findOwnTarget, listOwnRoutes } from '../../../tasks/ports/own-ports.ts';
 import { isLive, isWanted, mayHaveStarted } from '../../../tasks/task.ts';
 import { isUpToDate } from '../../../tasks/up-to-date.ts';
@@ -63,7 +63,7 @@ function findOldRelease(tx: Transaction, service: Service): OldRelease | undefin
 /** Whether other code than that of `old` may have started on the service's data since. */
 function mayHaveNewData(tx: Transaction, service: Service, old: Revision): boolean {
   const started = listTasks(tx, service).filter(mayHaveStarted);
-  return judgeRevisions(tx, service, tx.now).some(({ number, spec, trial }) => {
+  return listTriedRevisions(tx, service, tx.now).some(({ number, spec, trial }) => {
     if (number <= old.number || sameRelease(service, spec.TaskTemplate, old.spec.TaskTemplate)) return false;
     if (!hasData({ ...service, spec })) return false;
     // Without a trial, the revision has served.

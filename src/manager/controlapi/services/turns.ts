@@ -51,7 +51,7 @@ export function createTurnsLoop(options: TurnsOptions): LeaderLoop {
   }
 
   /** Yields the writes that have failed, and adds those to `due` whose turn has come. */
-  function* judgeMarked(due: string[]): Generator<Step<string>, void> {
+  function* listFailedWrites(due: string[]): Generator<Step<string>, void> {
     for (const id of [...marked]) {
       marked.delete(id);
       const service = store.view.get('service', id);
@@ -74,7 +74,7 @@ export function createTurnsLoop(options: TurnsOptions): LeaderLoop {
     markAll: () => (markAll(), []),
     async run() {
       const due: string[] = [];
-      await loop.work(judgeMarked(due), { write: recordFailure, again: (id) => marked.add(id) });
+      await loop.work(listFailedWrites(due), { write: recordFailure, again: (id) => marked.add(id) });
       for (const id of due) if (!loop.isStopped) await takeTurn(options, id);
     },
   });

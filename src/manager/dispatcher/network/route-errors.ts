@@ -21,7 +21,7 @@ export interface RouteErrorsOptions {
 }
 
 /** The time before each judgement. By then every proxy has reported, also to a new leader. */
-const judgeMs = 20_000;
+const recordEveryMs = 20_000;
 const failingRoutesMax = 200;
 
 export class RouteErrors {
@@ -36,14 +36,14 @@ export class RouteErrors {
     this.#options = options;
     const failed = (error: unknown): void => {
       options.log.debug('recording the routes that fail', { reason: messageOf(error) });
-      this.#judgeSoon();
+      this.#recordSoon();
     };
-    this.#loop = new Loop(options.clock, () => this.#judge(), failed);
+    this.#loop = new Loop(options.clock, () => this.#recordFailing(), failed);
   }
 
   start(): void {
     this.#isRunning = true;
-    if (this.#options.store.view.cluster()?.failingRoutes !== undefined) this.#judgeSoon();
+    if (this.#options.store.view.cluster()?.failingRoutes !== undefined) this.#recordSoon();
   }
 
   stop(): Promise<void> {
@@ -55,18 +55,18 @@ export class RouteErrors {
   report(nodeId: string, tallies: readonly RouteTally[]): void {
     if (tallies.length > 0) this.#tallies.set(nodeId, tallies);
     else if (!this.#tallies.delete(nodeId)) return;
-    this.#judgeSoon();
+    this.#recordSoon();
   }
 
-  #judgeSoon(): void {
+  #recordSoon(): void {
     if (!this.#isRunning) return;
-    this.#cancel ??= this.#options.clock.timer(judgeMs, () => {
+    this.#cancel ??= this.#options.clock.timer(recordEveryMs, () => {
       this.#cancel = undefined;
       this.#loop.trigger();
     });
   }
 
-  async #judge(): Promise<void> {
+  async #recordFailing(): Promise<void> {
     const failing = sumTallies([...this.#tallies.values()].flat()).filter(hasTooManyErrors);
     await this.#options.store.transact((tx) => record(tx, failing));
   }

@@ -26,7 +26,7 @@ import { findDeployedRevision } from '../../../releases/deploy-progress.ts';
 import { hasRun, isCancelled, isRolledBack, revisedAt } from '../../../releases/migration.ts';
 import { listOpenChanges } from '../../../releases/next.ts';
 import { sameRelease } from '../../../releases/rotation.ts';
-import { getTrial, judgeRevisions } from '../../../releases/trial.ts';
+import { getTrial, listTriedRevisions } from '../../../releases/trial.ts';
 import { completionOf } from '../../../tasks/outcome.ts';
 import { endOf } from '../../../tasks/restarts.ts';
 import { isJob } from '../../../tasks/slot.ts';
@@ -192,7 +192,7 @@ function listPastFailures(view: ClusterView, service: Service, hold: Hold | unde
  */
 function hasMovedOn(view: ClusterView, dependency: Service, at: number): boolean {
   if (runsOnce(view, dependency)) return false;
-  const revisions = judgeRevisions(view, dependency, dependency.meta.updatedAt);
+  const revisions = listTriedRevisions(view, dependency, dependency.meta.updatedAt);
   // The history may no longer reach back to that time.
   const awaited = revisions.findLast(({ since }) => since <= at);
   const next = revisions.find(({ since }) => since > at);

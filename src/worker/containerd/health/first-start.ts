@@ -179,11 +179,11 @@ export class FirstStartWatch {
       await this.#write({ state: 'cut', at: this.#context.clock.now(), ...(isRepeated && { isRepeated }) });
       throw this.#refuse();
     }
-    if (this.#record?.state === 'over') return this.#judgeEnd(false);
+    if (this.#record?.state === 'over') return this.#recordEnd(false);
     if (!this.isOpen) return;
     if (!(await this.#hasNewFiles())) return this.#save('open');
     if (this.#record === undefined) return this.#save('forestalled');
-    await this.#judgeEnd(this.#isChecked);
+    await this.#recordEnd(this.#isChecked);
     if (this.isOpen) await this.#save('over');
   }
 
@@ -221,14 +221,14 @@ export class FirstStartWatch {
   async noteExit(exitCode: number, wasStopped: boolean): Promise<void> {
     this.#ended.abort();
     if (this.#record === undefined) return;
-    await this.#judgeEnd(wasStopped ? this.#isChecked : exitCode !== 0 && this.#isEarly(this.#record));
+    await this.#recordEnd(wasStopped ? this.#isChecked : exitCode !== 0 && this.#isEarly(this.#record));
   }
 
   /**
    * Judges a container that has ended. `isBroken`: the way in which it ended suggests an
    * interrupted start, which counts only if neither its files nor its processes have shown more.
    */
-  async #judgeEnd(isBroken: boolean): Promise<void> {
+  async #recordEnd(isBroken: boolean): Promise<void> {
     const record = this.#record;
     const { isAnonymous, mayBeKept, resumes } = this.#plan;
     // An anonymous volume is kept only once its task has run, which a health check delays.
