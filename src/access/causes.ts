@@ -109,9 +109,9 @@ export function listWaysBack(
  */
 export function toServiceSpec({ serviceName, serviceLabels, spec, endpoint }: Task): ServiceSpec {
   const { LogDriver: _, ...TaskTemplate } = omitKeptMounts(spec);
-  const kept = Object.entries(serviceLabels).filter(([name]) => name !== ownLabels.routes.name);
+  const carried = Object.entries(serviceLabels).filter(([name]) => name !== ownLabels.routes.name);
   const Ports = (endpoint.Ports ?? []).filter((port) => publishMode(port) === 'host');
-  return { Name: serviceName, Labels: Object.fromEntries(kept), TaskTemplate, Mode: {}, EndpointSpec: { Ports } };
+  return { Name: serviceName, Labels: Object.fromEntries(carried), TaskTemplate, Mode: {}, EndpointSpec: { Ports } };
 }
 
 /**

@@ -15,8 +15,8 @@ export function memoJson<O extends object, R extends readonly unknown[]>(
 ): (object: O, ...rest: R) => string {
   const known = new WeakMap<O, string>();
   return (object, ...rest) => {
-    const kept = known.get(object);
-    if (kept !== undefined) return kept;
+    const cached = known.get(object);
+    if (cached !== undefined) return cached;
     const json = JSON.stringify(convert(object, ...rest));
     known.set(object, json);
     return json;
@@ -71,8 +71,8 @@ export class AnswerCache {
    */
   get(view: ClusterView, key: string, make: () => string): Buffer {
     const answers = this.#answers(view);
-    const kept = answers.byKey.get(key);
-    if (kept !== undefined) return kept;
+    const cached = answers.byKey.get(key);
+    if (cached !== undefined) return cached;
     const body = Buffer.from(make());
     if (key.length > keyLengthMax || body.length > bytesMax) return body;
     if (answers.byKey.size >= answersMax || answers.bytes + body.length > bytesMax) {

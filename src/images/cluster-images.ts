@@ -9,7 +9,7 @@ import type { ClusterView } from '../model/view.ts';
 
 const dayMs = 24 * 3600_000;
 const namedMs = 7 * dayMs;
-const newestKept = 10;
+const newestRetained = 10;
 /**
  * How long a newly pushed image is safe from being pruned as dangling, or for lack of disk space.
  * The image index or the deploy that refers to the image comes only after the push.
@@ -87,7 +87,7 @@ export function listCommits(view: ClusterView): ReadonlyMap<string, string> {
 
 /**
  * Lists the pushed images that no service uses and that are old enough to go. An image without a
- * name goes after a day. A named image goes after `namedMs`, unless it is among the `newestKept` of
+ * name goes after a day. A named image goes after `namedMs`, unless it is among the `newestRetained` of
  * one of its repositories.
  */
 export function expiredImages(view: ClusterView, now: number): readonly Image[] {
@@ -97,7 +97,9 @@ export function expiredImages(view: ClusterView, now: number): readonly Image[] 
     if (names.length === 0) return now - Math.max(pushedAt, renamedAt) >= dayMs;
     const repositories = [...new Set(names.map((name) => name.slice(0, name.lastIndexOf(':'))))];
     for (const repository of repositories) newer.set(repository, (newer.get(repository) ?? 0) + 1);
-    return now - pushedAt >= namedMs && repositories.every((repository) => (newer.get(repository) ?? 0) > newestKept);
+    return (
+      now - pushedAt >= namedMs && repositories.every((repository) => (newer.get(repository) ?? 0) > newestRetained)
+    );
   });
   if (old.length === 0) return [];
   const users = usersByDigest(view);

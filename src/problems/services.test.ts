@@ -171,10 +171,10 @@ test.each([
 ])('which exits with 0 of %s keep their output', async (_, spec, expected) => {
   const world = await worldOf(1);
   await world.spec('web', spec);
-  for (const isKept of expected) {
+  for (const isStored of expected) {
     const [task] = world.running('web');
     const status = { ...task.status, state: TaskState.complete, output: { log: 'why' } };
-    expect('output' in reported(task, status, 0)).toBe(isKept);
+    expect('output' in reported(task, status, 0)).toBe(isStored);
     await end(world, TaskState.complete, 50_000);
   }
 });

@@ -121,8 +121,8 @@ export function isInDeploy(dependency: Service, service: Service, { records: { s
  */
 export function listUnreleasedTakers(view: ClusterView, service: Service, { spec }: AskedWrite): readonly Service[] {
   if (spec === undefined) return [];
-  const kept = new Set(routesOf(spec).map(routeAddress));
-  const given = routesOf(service.spec).filter((route) => !kept.has(routeAddress(route)));
+  const remaining = new Set(routesOf(spec).map(routeAddress));
+  const given = routesOf(service.spec).filter((route) => !remaining.has(routeAddress(route)));
   const takers = given.flatMap((route) =>
     [...view.servicesBy('host', route.host)].filter((other) =>
       routesOf(other.spec).some((one) => routeAddress(one) === routeAddress(route)),

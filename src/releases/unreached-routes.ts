@@ -16,7 +16,7 @@ import { getReturnMs, mayAccept } from './start-verdict.ts';
 const handoverMs = 2_000;
 
 /** Lists the service's routes that worked before the deploy, and have a task to lead to. */
-export function listKeptRoutes(view: ClusterView, service: Service, deploy: DeployRecord): readonly Route[] {
+export function listUnchangedRoutes(view: ClusterView, service: Service, deploy: DeployRecord): readonly Route[] {
   const { spec, deployed } = service;
   const point = findPoint(service, deploy.number);
   if (point === undefined) return [];
@@ -34,7 +34,7 @@ export function listKeptRoutes(view: ClusterView, service: Service, deploy: Depl
 export function isHandingOver(view: ClusterView, service: Service, deploy: DeployRecord, now: number): boolean {
   const { completedAt } = service.updateStatus ?? {};
   return (
-    completedAt !== undefined && now < completedAt + handoverMs && listKeptRoutes(view, service, deploy).length > 0
+    completedAt !== undefined && now < completedAt + handoverMs && listUnchangedRoutes(view, service, deploy).length > 0
   );
 }
 
@@ -46,7 +46,7 @@ export function listUnreached(
   addresses: ReadonlySet<string>,
 ): readonly string[] {
   return services
-    .filter((one) => listKeptRoutes(view, one, deploy).some((route) => addresses.has(routeAddress(route))))
+    .filter((one) => listUnchangedRoutes(view, one, deploy).some((route) => addresses.has(routeAddress(route))))
     .map(({ spec }) => spec.Name);
 }
 

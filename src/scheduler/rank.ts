@@ -22,11 +22,11 @@ export function rank(
   slots: readonly SlotTasks[],
   spec: ServiceSpec,
   view: ClusterView,
-): { readonly kept: readonly SlotTasks[]; readonly surplus: readonly SlotTasks[] } {
+): { readonly staying: readonly SlotTasks[]; readonly surplus: readonly SlotTasks[] } {
   const replicas = replicasOf(spec);
-  if (slots.length <= replicas) return { kept: slots, surplus: [] };
+  if (slots.length <= replicas) return { staying: slots, surplus: [] };
   const byNumber = slots.toSorted((one, other) => Number(one.slot) - Number(other.slot));
-  if (ownsVolume(view, spec)) return { kept: byNumber.slice(0, replicas), surplus: byNumber.slice(replicas) };
+  if (ownsVolume(view, spec)) return { staying: byNumber.slice(0, replicas), surplus: byNumber.slice(replicas) };
   const runs = ({ running }: SlotTasks) => Number(running !== undefined);
   const worth = new Map(slots.map((slot) => [slot, weigh(slot, view)]));
   const servingFirst = (one: SlotTasks, other: SlotTasks) => (worth.get(other) ?? 0) - (worth.get(one) ?? 0);
@@ -43,7 +43,7 @@ export function rank(
     .sort((one, other) => (one.index === other.index ? 0 : one.index < other.index ? -1 : 1))
     .map(({ slot }) => slot)
     .sort(servingFirst);
-  return { kept: sorted.slice(0, replicas), surplus: sorted.slice(replicas) };
+  return { staying: sorted.slice(0, replicas), surplus: sorted.slice(replicas) };
 }
 
 /**

@@ -273,7 +273,7 @@ function buildSpreadTree(nodes: readonly NodeInfo[], levels: readonly string[], 
  * changes only its own node.
  */
 function selectBestNodes(nodes: readonly NodeInfo[], { ranking, isEligible, count }: Selection): readonly Candidate[] {
-  const kept: Candidate[] = [];
+  const leading: Candidate[] = [];
   let worstFirst: Heap<Candidate> | undefined;
   // A candidate that has lost is reused, so that no object is allocated for each node.
   let spare: Candidate | undefined;
@@ -283,16 +283,16 @@ function selectBestNodes(nodes: readonly NodeInfo[], { ranking, isEligible, coun
     candidate.info = info;
     fillSortKeys(candidate, ranking);
     spare = undefined;
-    if (kept.length < count) {
-      kept.push(candidate);
+    if (leading.length < count) {
+      leading.push(candidate);
       continue;
     }
-    worstFirst ??= new Heap(kept, (a, b) => ranksBefore(b, a));
+    worstFirst ??= new Heap(leading, (a, b) => ranksBefore(b, a));
     const worst = worstFirst.top;
     if (worst !== undefined && ranksBefore(candidate, worst)) worstFirst.replaceTop(candidate);
     spare = worst !== undefined && worstFirst.top !== worst ? worst : candidate;
   }
-  return worstFirst?.items ?? kept;
+  return worstFirst?.items ?? leading;
 }
 
 /**

@@ -221,6 +221,6 @@ export function withoutBuildSecrets(file: StackFile, builds: boolean): StackFile
     .flatMap(({ build, image }) => (isRecord(build) && (builds || !image) ? asList(build['secrets']) : []))
     .map((use) => (isRecord(use) ? use['source'] : use));
   const ofTasks = services.flatMap(({ secrets = [] }) => secrets.map(({ source }) => source));
-  const kept = Object.entries(file.secrets).filter(([key]) => !ofBuilds.includes(key) || ofTasks.includes(key));
-  return { ...file, secrets: Object.fromEntries(kept) };
+  const remaining = Object.entries(file.secrets).filter(([key]) => !ofBuilds.includes(key) || ofTasks.includes(key));
+  return { ...file, secrets: Object.fromEntries(remaining) };
 }

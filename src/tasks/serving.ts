@@ -61,19 +61,19 @@ function listSlotPorts({ expectedPorts = [], awaitedPorts = [], acceptedPorts = 
 }
 
 /**
- * Lists the ports that a new task has to open before it serves. `kept`: the tasks of its slot. A
+ * Lists the ports that a new task has to open before it serves. `inSlot`: the tasks of its slot. A
  * new slot goes by the service's other slots, or a bad release that also scales up would seem to
  * serve in the new slot.
  */
 export function listPortsToExpect(
   successor: TaskOrigin,
-  kept: readonly Task[],
+  inSlot: readonly Task[],
   service: Service,
   view: ClusterView,
 ): readonly number[] {
   const routed = new Set(listOwnRoutes(successor, service, view).flatMap(({ port }) => port ?? []));
   return [...routed].filter((port) => {
-    for (const task of kept.length > 0 ? kept : view.tasksOfService(service.id))
+    for (const task of inSlot.length > 0 ? inSlot : view.tasksOfService(service.id))
       if (translatePorts(task, listSlotPorts(task), { service, view, successor }).includes(port)) return true;
     return false;
   });

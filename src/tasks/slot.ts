@@ -7,7 +7,7 @@ import type { Service, Task } from '../model/objects.ts';
 import { isJobSpec } from '../model/services/job.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
-import { isKept, isLiveOn, isWanted, type NodeFacts, type TaskFacts } from './task.ts';
+import { isInSlot, isLiveOn, isWanted, type NodeFacts, type TaskFacts } from './task.ts';
 
 /**
  * A number in replicated services and jobs; in global ones each node is a slot, named by its id.
@@ -64,7 +64,7 @@ export function slotsOf<T extends TaskFacts>(
 ): readonly SlotTasks<T>[] {
   const slots = new Map<Slot, T[]>();
   for (const task of tasks) {
-    if (!isKept(task)) continue;
+    if (!isInSlot(task)) continue;
     const slot = slotOf(task);
     const own = slots.get(slot);
     if (own === undefined) slots.set(slot, [task]);

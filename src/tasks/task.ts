@@ -88,7 +88,7 @@ export function endedByItself({ status: { state }, leave }: Task): boolean {
 }
 
 /** Whether the task is not marked for removal, and so belongs to its slot, at least as history. */
-export function isKept({ desired }: Pick<TaskFacts, 'desired'>): boolean {
+export function isInSlot({ desired }: Pick<TaskFacts, 'desired'>): boolean {
   return desired < TaskState.remove;
 }
 
@@ -102,7 +102,7 @@ export function isHistory(task: Task): boolean {
  * quarantine expires.
  */
 export function isTombstone(task: Task): boolean {
-  return !isKept(task) && isTerminal(task.status.state);
+  return !isInSlot(task) && isTerminal(task.status.state);
 }
 
 /**

@@ -9,7 +9,7 @@ import { getLatestGeneration } from '../model/volumes/claim.ts';
 import type { ReportedVolume } from '../model/volumes/volume.ts';
 import { listMounts } from '../tasks/mounts.ts';
 import { parseSlot } from '../tasks/name.ts';
-import { isKept, mayRunOn } from '../tasks/task.ts';
+import { isInSlot, mayRunOn } from '../tasks/task.ts';
 import type { VolumeConsumer } from './consumers.ts';
 import { getFailoverDelayMs, imagineConsumer } from './consumers.ts';
 import { findReported, findWaitingTarget, usesAny } from './moves.ts';
@@ -148,7 +148,7 @@ export function findRecordedCopy(view: ClusterView, consumer: VolumeConsumer, vo
 
 /** Whether the consumer's service has this slot now. */
 export function hasSlot(view: ClusterView, { task }: VolumeConsumer, number = task.slot): boolean {
-  return view.tasksOfSlot(task.serviceId, number).some(isKept);
+  return view.tasksOfSlot(task.serviceId, number).some(isInSlot);
 }
 
 /**

@@ -10,7 +10,7 @@ import type { ReportedVolume } from '../model/volumes/volume.ts';
 import { listTaskVolumes } from '../tasks/mounts.ts';
 import { getHostname, parseSlot } from '../tasks/name.ts';
 import { currentTask } from '../tasks/slot.ts';
-import { awaitsMove, endedByItself, isKept, isWanted, waitOf } from '../tasks/task.ts';
+import { awaitsMove, endedByItself, isInSlot, isWanted, waitOf } from '../tasks/task.ts';
 
 export function listActiveMoves(view: ClusterView): readonly Move[] {
   return [...view.list('move')].filter(({ phase }) => !hasEnded(phase));
@@ -156,7 +156,7 @@ const startAttemptsMax = 3;
 function findUnstartedTask(view: ClusterView, move: Move): MoveDocument['Unstarted'] {
   const unstarted = move.slots.flatMap((slot) => {
     const { service, number } = parseSlot(slot);
-    const tasks = view.tasksOfSlot(view.serviceByName(service)?.id ?? '', number).filter(isKept);
+    const tasks = view.tasksOfSlot(view.serviceByName(service)?.id ?? '', number).filter(isInSlot);
     const last = currentTask(tasks);
     // The slot is gone, or has started.
     if (last === undefined || last.status.state === TaskState.running || last.status.state === TaskState.complete)

@@ -264,7 +264,7 @@ describe('stack deploy', () => {
   test("a build and a diff read no other stack's image", async () => {
     await build('stranger', 'strange');
     await build('narrow', 'first');
-    const spy = vi.spyOn(ImagesClient.prototype, 'listKept');
+    const spy = vi.spyOn(ImagesClient.prototype, 'listOnManagers');
     onTestFinished(() => spy.mockRestore());
     const listRead = async () => (await Promise.all(spy.mock.results.map(({ value }) => value))).flat();
     await build('narrow', 'second');

@@ -9,7 +9,7 @@ import { TaskState } from '../../src/model/task-state.ts';
 import { constraintsMatch } from '../../src/model/values/constraint.ts';
 import type { ChangeEvent, ClusterView } from '../../src/model/view.ts';
 import { slotKey, slotOf, tasksInSlot } from '../../src/tasks/slot.ts';
-import { isKept, isRunningOn, isWanted } from '../../src/tasks/task.ts';
+import { isInSlot, isRunningOn, isWanted } from '../../src/tasks/task.ts';
 import type { AgentHost } from './agent-host.ts';
 import { listenPort } from './programs.ts';
 import type { World } from './world.ts';
@@ -130,7 +130,7 @@ export class Releases {
     // Its user has accepted slots that fail.
     if (FailureAction === 'continue' || MaxFailureRatio > 0) return;
     for (const task of view.tasksOfService(service.id)) {
-      if (!isKept(task) || task.specVersion !== service.specVersion || task.updateBegunAt === undefined) continue;
+      if (!isInSlot(task) || task.specVersion !== service.specVersion || task.updateBegunAt === undefined) continue;
       if (task.pinned && (!isWanted(task) || view.get('node', task.nodeId)?.status.state !== 'ready')) continue;
       // The leader decides on what is committed, which stalled disks delay.
       if (task.pinned && this.#returnedAt.get(task.nodeId) >= service.updateStatus.completedAt) continue;

@@ -66,7 +66,7 @@ export class Shell {
     const options = { env: { TSCLUSTER_HOST: `unix://${path}` }, cwd: this.dir, clock: this.#clock(waits), stdin };
     const connect = async (endpoint) => {
       const client = createClient(endpoint);
-      if (this.host.blobs === undefined) client.images.listKept = async () => this.pushedImages;
+      if (this.host.blobs === undefined) client.images.listOnManagers = async () => this.pushedImages;
       return client;
     };
     void runCommand(words, { ...options, createClient: connect, ...more }).then((ended) => (result = ended));

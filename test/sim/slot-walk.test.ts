@@ -1,7 +1,7 @@
 /** Fixed slot walks, and faults planted in the product that they have to find. */
 import { afterEach, expect, test, vi } from 'vitest';
 import * as roles from '../../src/manager/orchestrator/reconcile/pair.ts';
-import * as kept from '../../src/scheduler/room/kept.ts';
+import * as kept from '../../src/scheduler/room/former.ts';
 import * as renewal from '../../src/tasks/renewal.ts';
 import * as stopping from '../../src/tasks/stopping.ts';
 import * as worked from '../../src/tasks/work-duration.ts';

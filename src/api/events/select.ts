@@ -21,8 +21,8 @@ export function selector(filters: Filters, isReadOnly: boolean, view: Pick<Clust
   const types = new Set(filters.has('type') ? filters.get('type') : [...dockerEventTypes, ...objects]);
   if (isReadOnly) types.delete('access');
   const wantsTasks = types.has('task') && !filters.has('container');
-  return (kept) => {
-    const whole = kept.type === 'task' && !wantsTasks ? containerEvent(kept) : kept;
+  return (stored) => {
+    const whole = stored.type === 'task' && !wantsTasks ? containerEvent(stored) : stored;
     if (whole === undefined || !types.has(whole.type)) return undefined;
     if (whole.action === 'gap') return whole; // any filter might have matched the missing events
     // The event is redacted before the filters apply. Otherwise a filter could confirm a guess of

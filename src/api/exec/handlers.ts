@@ -69,7 +69,7 @@ const startBody = object<{ readonly Detach: boolean; readonly ConsoleSize: reado
 );
 
 /** How long an exec instance is kept before its start and after its exit. */
-const keptMs = 5 * 60_000;
+const retentionMs = 5 * 60_000;
 /** The most exec instances that are kept. Beyond this, the oldest finished instance is dropped. */
 const execsMax = 1_000;
 
@@ -88,7 +88,7 @@ export function addExecHandlers(app: FastifyInstance, context: ApiContext): void
   const forgetLater = ({ id, state }: Exec) => {
     if (isClosed) return;
     timers.get(id)?.();
-    const cancel = clock.timer(keptMs, () => {
+    const cancel = clock.timer(retentionMs, () => {
       timers.delete(id);
       const exec = execs.get(id)?.exec;
       if (exec?.state !== state) return;

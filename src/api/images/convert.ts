@@ -29,7 +29,7 @@ export interface ImageDocument extends Readonly<Gathered> {
 }
 
 /** Adds the managers' copies to the nodes' images, and a row for each name that no node has. */
-export function withKept(list: ImageList, rows: readonly ClusterImageRow[]): ImageList {
+export function withClusterImages(list: ImageList, rows: readonly ClusterImageRow[]): ImageList {
   const listed = new Set(
     list.images.flatMap((image) => {
       const [{ repository, tag }, id] = [shownImageName(image.name), imageIdOf(image)];

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { withKept } from './convert.ts';
+import { withClusterImages } from './convert.ts';
 
 const digestOf = (digit: string) => `sha256:${digit.repeat(64)}`;
 const copy = (name: string, digit: string, nodeId: string, storedAt: number) => ({
@@ -17,7 +17,7 @@ const pushed = (digit: string, ...names: string[]) => ({
 
 /** Returns the first digit of each copy that has its tag now. */
 function listHolders(images: readonly object[], kept: readonly object[] = []): string {
-  const { images: all } = withKept({ images }, kept);
+  const { images: all } = withClusterImages({ images }, kept);
   return all.flatMap(({ name, hasLostTag }) => (hasLostTag || !/:\w+@/.test(name) ? [] : name.at(-1))).join('');
 }
 

@@ -10,8 +10,8 @@ import { shownImageName } from '../../model/values/image-reference.ts';
  * a registry belongs to the image that reached the cluster last. Only an image's first copy counts
  * as its arrival.
  */
-export function markLostTags(images: readonly ImageOnNode[], kept: readonly ClusterImageRow[]): readonly ImageOnNode[] {
-  const pushed = new Map(kept.flatMap(({ names, digest }) => names.map((name) => [name, digest] as const)));
+export function markLostTags(images: readonly ImageOnNode[], rows: readonly ClusterImageRow[]): readonly ImageOnNode[] {
+  const pushed = new Map(rows.flatMap(({ names, digest }) => names.map((name) => [name, digest] as const)));
   const tagged = images.filter(({ name }) => shownImageName(name).tag !== undefined);
   const lost = [...Map.groupBy(tagged, ({ name }) => shortName(name))].flatMap(([name, all]) => {
     const holder = pushed.get(name) ?? findLastArrival(all.filter((image) => image.kept?.origin !== 'pushed'));

@@ -116,8 +116,8 @@ function lineRenderer(view: ClusterView, options: RenderOptions): (line: LogLine
 function detailsReader(view: ClusterView): (line: LogLine) => string {
   const known = new BoundedCache<string, string>(tasksMax);
   return ({ taskId, slot, origin }) => {
-    const kept = known.get(taskId);
-    if (kept !== undefined) return kept;
+    const cached = known.get(taskId);
+    if (cached !== undefined) return cached;
     const task = view.get('task', taskId) ?? origin;
     const details = Object.entries({
       'com.docker.swarm.node.id': task?.nodeId ?? '',

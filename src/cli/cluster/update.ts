@@ -88,14 +88,14 @@ function changedLabels(
   { addrPoolAdd = [], certGrace, failoverBrake, logRetention, nodeGrace, rebalance }: Options,
 ): Labels {
   const { [nodeGraceLabel.name]: grace, ...others } = labels;
-  const kept = nodeGrace === undefined ? grace : nodeGrace === 0 ? undefined : formatDuration(nodeGrace);
+  const graceText = nodeGrace === undefined ? grace : nodeGrace === 0 ? undefined : formatDuration(nodeGrace);
   const pools = [...new Set([...addedAddressPools(labels), ...addrPoolAdd])].join(',');
   return {
     ...others,
     ...(certGrace === undefined ? {} : { [certGraceLabel.name]: formatDuration(certGrace) }),
     ...(failoverBrake === undefined ? {} : { [failoverBrakeLabel.name]: formatDuration(failoverBrake) }),
     ...(logRetention === undefined ? {} : { [logRetentionLabel.name]: formatDuration(logRetention) }),
-    ...defined({ [nodeGraceLabel.name]: kept, [rebalanceLabel.name]: rebalance }),
+    ...defined({ [nodeGraceLabel.name]: graceText, [rebalanceLabel.name]: rebalance }),
     ...(pools === '' ? {} : { [addressPoolsLabel]: pools }),
   };
 }

@@ -81,9 +81,11 @@ export function withVariables(text: string, variables: Variables): string {
   const line = findLine(text, /[\0\ufffd]/);
   if (line > 0) throw new ClusterError('invalid', `daemon.env is not UTF-8 in line ${line}: save it as UTF-8`);
   const replaced = entriesOf(text).filter(({ name }) => Object.hasOwn(variables, name));
-  const kept = [0, ...replaced.map(({ end }) => end)].map((from, at) => text.slice(from, replaced[at]?.start)).join('');
+  const untouched = [0, ...replaced.map(({ end }) => end)]
+    .map((from, at) => text.slice(from, replaced[at]?.start))
+    .join('');
   const added = Object.entries(variables).map(([name, value]) => `${name}="${value.replace(/["\\$`]/g, '\\$&')}"\n`);
-  const result = [kept, kept === '' || kept.endsWith('\n') ? '' : '\n', ...added].join('');
+  const result = [untouched, untouched === '' || untouched.endsWith('\n') ? '' : '\n', ...added].join('');
   const found = parseVariables(result);
   if (Object.entries(variables).every(([name, value]) => found[name] === value)) return result;
   throw new ClusterError('invalid', 'no setting can be added to daemon.env: it ends inside a value');

@@ -14,7 +14,7 @@ export function define(command: Command, ctx: Context): void {
     .option('-o, --output <file>', 'Write to a file instead of standard output')
     .action(async (names: string[], { output = '-' }: { readonly output?: string }) => {
       const { images } = await ctx.client();
-      const rows = await images.listKept('pushed');
+      const rows = await images.listOnManagers('pushed');
       const saved = joinNames(names.flatMap((name) => findImages(rows, name)));
       await writeData(ctx, output, 'an archive', (signal) => images.save(saved, signal));
     });

@@ -49,8 +49,8 @@ export function fitTable(
   const filled = headers.flatMap((_, at) =>
     body.length === 0 || body.some((row) => row[at]) ? measureColumn(rows.map((row) => printable(row[at] ?? ''))) : [],
   );
-  const kept = omitSpares(filled, width, spare);
-  const beside = [...kept];
+  const shown = omitSpares(filled, width, spare);
+  const beside = [...shown];
   while (beside.length > 1 && sumWidths(beside.map(({ wordWidth }) => wordWidth)) > width) {
     const widest = Math.max(...beside.slice(1).map(({ wordWidth }) => wordWidth));
     beside.splice(beside.map(({ wordWidth }) => wordWidth).lastIndexOf(widest), 1);
@@ -61,7 +61,7 @@ export function fitTable(
   const wrapped = beside.filter(({ cellWidth }, at) => at > 0 && (shares[at] ?? 0) < cellWidth);
   // A cut cell that needs a second line anyway can be whole there.
   for (const column of wrapped) if (isCut(headers.indexOf(column.header))) beside.splice(beside.indexOf(column), 1);
-  const below = kept
+  const below = shown
     .filter((column) => !beside.includes(column))
     .map(({ header }) => measureColumn(uncut.map((row) => printable(row[headers.indexOf(header)] ?? ''))));
   const widths = shareWidth(beside, width);
@@ -71,7 +71,7 @@ export function fitTable(
   ]);
   return {
     text: lines.map((line) => `${line.trimEnd()}\n`).join(''),
-    omitted: filled.filter((column) => !kept.includes(column)).map(({ header }) => header),
+    omitted: filled.filter((column) => !shown.includes(column)).map(({ header }) => header),
   };
 }
 
@@ -103,13 +103,13 @@ function omitSpares(
   width: number,
   spare: readonly string[],
 ): readonly MeasuredColumn[] {
-  let kept = columns.filter(({ header }) => !spare.includes(header));
+  let shown = columns.filter(({ header }) => !spare.includes(header));
   for (const header of spare.toReversed()) {
-    const more = columns.filter((column) => column.header === header || kept.includes(column));
+    const more = columns.filter((column) => column.header === header || shown.includes(column));
     const widths = more.map(({ cellWidth, wordWidth }) => Math.max(wordWidth, Math.min(cellWidth, readableWidth)));
-    if (sumWidths(widths) <= width) kept = more;
+    if (sumWidths(widths) <= width) shown = more;
   }
-  return kept;
+  return shown;
 }
 
 /** Gives each column its longest word, and then fills the narrow ones first, so that few wrap. */

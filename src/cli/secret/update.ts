@@ -33,10 +33,10 @@ export function defineUpdate(command: Command, ctx: Context, kind: FileKind): vo
       const files = client[`${kind}s`];
       const { ID, Version, Spec } = await files.inspect(name);
       const Templating = 'Templating' in Spec ? Spec.Templating : undefined;
-      const kept = { Name: Spec.Name, Labels: Spec.Labels ?? {}, ...defined({ Templating }) };
+      const unchanged = { Name: Spec.Name, Labels: Spec.Labels ?? {}, ...defined({ Templating }) };
       const earlier = await client.services.listUsers(kind, [Spec.Name]);
       const updated = await files
-        .roll(ID, Version.Index, { ...kept, Data: data.toString('base64') })
+        .roll(ID, Version.Index, { ...unchanged, Data: data.toString('base64') })
         .catch(adviseRepeat);
       printWarnings(ctx, updated);
       ctx.stdout.write(`${updated.ID}\n`);

@@ -57,7 +57,9 @@ async function removeStack(
 ): Promise<void> {
   const client = await ctx.client();
   const services = await client.services.list({ label: [`${stackLabel}=${stack}`] });
-  const { own, kept } = volumes ? await findVolumes(client, stack, services, all) : { own: [], kept: [] };
+  const { own, reasonsToStay } = volumes
+    ? await findVolumes(client, stack, services, all)
+    : { own: [], reasonsToStay: [] };
   const removals = [...(await find(client, stack, services)), ...own];
   const waits = volumes || detach === false;
   const graceMs = waits ? Math.max(0, ...services.map(({ Spec }) => stopGraceMs(Spec.TaskTemplate))) : 0;
@@ -84,7 +86,7 @@ async function removeStack(
     }
   };
   for (const removal of removals) await carryOut(removal);
-  printWarnings(ctx, { Warnings: kept });
+  printWarnings(ctx, { Warnings: reasonsToStay });
   if (!waits) return;
   await waitUntil(ctx, { ...wait, pollMs }, async () => {
     if (!(await mayRun(client, services))) return true;
@@ -142,7 +144,7 @@ async function findVolumes(
   stack: string,
   services: readonly ApiService[],
   leaving: readonly string[] = [],
-): Promise<{ own: readonly Removal[]; kept: readonly string[] }> {
+): Promise<{ own: readonly Removal[]; reasonsToStay: readonly string[] }> {
   const specs = services.map(({ Spec }) => Spec);
   const keptNames = services.flatMap(({ TsCluster }) => TsCluster?.KeptVolumes ?? []).map(({ Name }) => Name);
   const [labelled, all] = await Promise.all([
@@ -163,12 +165,15 @@ async function findVolumes(
     (part) => client.services.listUsers('volume', part),
   );
   const others = sharing.filter(({ Spec }) => Spec.Labels[stackLabel] !== stack);
-  const kept = staying.map((volume) => {
+  const reasonsToStay = staying.map((volume) => {
     const users = listUsers(volume, others);
     const when = users.length === 0 ? '' : ` once it is no longer used by ${listed(users)}`;
     return `volume ${volume.Name} stays, because the stack has not created it. To delete it with its files${when}, run "tscluster volume rm ${volume.Name}"`;
   });
-  return { own: names.map((name) => ({ kind: 'volume', name, remove: () => client.volumes.remove(name, {}) })), kept };
+  return {
+    own: names.map((name) => ({ kind: 'volume', name, remove: () => client.volumes.remove(name, {}) })),
+    reasonsToStay,
+  };
 }
 
 /** Lists the names of those services that mount the volume, in any of their slots. */

@@ -122,9 +122,9 @@ export class Managers {
     return probe;
   }
 
-  #closeProbes(kept: Address | undefined): void {
+  #closeProbes(spared: Address | undefined): void {
     for (const [address, probe] of this.#probes) {
-      if (address === kept) continue;
+      if (address === spared) continue;
       probe.close();
       this.#probes.delete(address);
     }

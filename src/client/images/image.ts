@@ -1,7 +1,7 @@
 import { defined } from '../../lib/defined.ts';
 import { isKind, messageOf } from '../../lib/errors.ts';
 import { printableLines } from '../../lib/text.ts';
-import { imageIn, keepingPin, keptPinText, withImage } from '../../model/releases/image-pin.ts';
+import { describeStayingPin, imageIn, keepingPin, withImage } from '../../model/releases/image-pin.ts';
 import { registryOf } from '../../model/services/registry-auth.ts';
 import type { Platform, ServiceSpec } from '../../model/spec.ts';
 import type { Lookup } from './lookup.ts';
@@ -31,13 +31,14 @@ export function pinImage(spec: ServiceSpec, lookup: Lookup, warn: (text: string)
     return withImage(spec, `${image}@${digest}`, (answer.Platforms ?? []).map(placementPlatform));
   }
   const error = answer === undefined ? lookup.error : new Error('no digest in the answer');
-  const kept = keepingPin(spec, service?.Spec);
+  const repinned = keepingPin(spec, service?.Spec);
   const mayHaveLogin =
     login === undefined && service !== undefined && registryOf(imageIn(service.Spec)) === registryOf(image);
-  const consequence = kept === undefined ? unpinnedText(error, mayHaveLogin) : `So ${keptPinText(kept)}.`;
+  const consequence =
+    repinned === undefined ? unpinnedText(error, mayHaveLogin) : `So ${describeStayingPin(repinned)}.`;
   const advice = mayHaveLogin && isRefusal(error) ? ' To look up a private image, add --with-registry-auth.' : '';
   warn(`WARNING: cannot look up ${image}: ${printableLines(messageOf(error))}\n${consequence}${advice}\n`);
-  return kept ?? spec;
+  return repinned ?? spec;
 }
 
 /**

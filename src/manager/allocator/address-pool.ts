@@ -84,8 +84,8 @@ export class AddressPool {
    * Reserves a decision's addresses: new ones from `next`, and those that the object keeps. Returns
    * false if a new address has another owner; the decision must then be dropped.
    */
-  take(owner: string, found: readonly NetworkAddresses[], kept: readonly NetworkAddresses[] = []): boolean {
-    this.reserve(owner, [...found, ...kept]);
+  take(owner: string, found: readonly NetworkAddresses[], held: readonly NetworkAddresses[] = []): boolean {
+    this.reserve(owner, [...found, ...held]);
     this.advance(found);
     return found.every(({ networkId, addresses }) =>
       addresses.every((address) => {

@@ -117,7 +117,7 @@ function writeService(tx: Transaction, decision: Of<'service'>): boolean {
 
 /** Lists the virtual IPs that the endpoint `old` has and `next` lacks. */
 function freedBy(old: ServiceEndpoint | undefined, next: ServiceEndpoint | undefined): readonly NetworkAddresses[] {
-  return (old?.vips ?? []).filter((vip) => !next?.vips.some((kept) => sameSpec(kept, vip)));
+  return (old?.vips ?? []).filter((vip) => !next?.vips.some((held) => sameSpec(held, vip)));
 }
 
 function writeTask(tx: Transaction, decision: Of<'task'>): boolean {

@@ -91,8 +91,8 @@ function decideVip(
   networkId: string,
   { old, pools }: { readonly old: ServiceEndpoint | undefined; readonly pools: EndpointPools },
 ): NetworkAddresses | AllocationFailure {
-  const kept = old?.vips.find((vip) => vip.networkId === networkId);
-  if (kept !== undefined) return kept;
+  const held = old?.vips.find((vip) => vip.networkId === networkId);
+  if (held !== undefined) return held;
   const missing = networkFailure(networkId, pools);
   if (missing !== undefined) return missing;
   const vip = pools.addresses.next(networkId);
@@ -125,7 +125,7 @@ function decidePorts(
   const allocated: PortConfig[] = [];
   for (const port of wanted) {
     const isChosen = publishMode(port) === 'host' || Boolean(port.PublishedPort);
-    const published = isChosen ? (port.PublishedPort ?? 0) : (keptPort(port, old, own) ?? pool.choose(port, own));
+    const published = isChosen ? (port.PublishedPort ?? 0) : (findHeldPort(port, old, own) ?? pool.choose(port, own));
     if (published === undefined) {
       return {
         err: `no free port among ${dynamicPorts.first}-${dynamicPorts.last}: choose the published port of ${port.TargetPort} yourself`,
@@ -146,7 +146,7 @@ function decidePorts(
  * Finds the automatic port that the service already has for this target. A service keeps an
  * automatic port as long as it publishes the same target.
  */
-function keptPort(port: PortConfig, old: readonly PortConfig[], own: ReadonlySet<string>): number | undefined {
+function findHeldPort(port: PortConfig, old: readonly PortConfig[], own: ReadonlySet<string>): number | undefined {
   const { first, last } = dynamicPorts;
   return old.find(({ PublishedPort: published = 0, ...other }) => {
     if (published < first || published > last || own.has(portKey(port, published))) return false;

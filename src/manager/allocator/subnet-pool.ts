@@ -36,9 +36,9 @@ export class SubnetPool {
     let isFreed = false;
     for (const family of [4, 6] as const) {
       const list = this.#owned[family];
-      const kept = list.filter((entry) => entry.owner !== owner);
-      if (kept.length === list.length) continue;
-      this.#owned[family] = kept;
+      const remaining = list.filter((entry) => entry.owner !== owner);
+      if (remaining.length === list.length) continue;
+      this.#owned[family] = remaining;
       isFreed = true;
     }
     if (!isFreed) return;

@@ -52,7 +52,7 @@ export function* dueChanges(
     if (used === record.id) yield* markExpiring(record, now);
     // A certificate that its route no longer uses serves until its successor is issued.
     else if (used === undefined || view.get('certificate', used)?.issued !== undefined)
-      yield { at: keptUntil(record), write: (tx) => tx.remove('certificate', record.id) };
+      yield { at: retainedUntil(record), write: (tx) => tx.remove('certificate', record.id) };
   }
 }
 
@@ -115,7 +115,7 @@ function* markExpiring({ id, issued, isExpiring }: Certificate, now: number): It
  * Returns until when an unused record is kept. A record from the CA outlives its route, because its
  * certificate, order and failures count against the CA's limits.
  */
-function keptUntil({ id, host = '', issued, retry, order }: Certificate): number {
+function retainedUntil({ id, host = '', issued, retry, order }: Certificate): number {
   if (id !== certificateId('auto', host)) return 0;
   return Math.max(issued?.notAfter ?? 0, retry?.earliest ?? 0, order === undefined ? 0 : order.at + dayMs);
 }

@@ -78,8 +78,8 @@ const known = new WeakMap<object, readonly Block[]>();
  */
 export function subnetsOf({ spec, allocation }: Network): readonly Block[] {
   const key = allocation ?? spec;
-  const kept = known.get(key);
-  if (kept !== undefined) return kept;
+  const cached = known.get(key);
+  if (cached !== undefined) return cached;
   const given = allocation?.subnets.map(({ subnet }) => subnet);
   const blocks = blocksOf(given ?? (spec.IPAM?.Config ?? []).map(({ Subnet = '' }) => Subnet));
   known.set(key, blocks);

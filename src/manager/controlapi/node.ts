@@ -160,6 +160,6 @@ function refuseCertificate(tx: Transaction, nodeId: string): void {
 }
 
 function current(removed: Cluster['removedNodes'] = {}, now: number): Record<string, number> {
-  const kept = Object.entries(removed).filter(([, until]) => until > now);
-  return Object.fromEntries(kept.sort(([, a], [, b]) => a - b).slice(-(removedNodesMax - 1)));
+  const remaining = Object.entries(removed).filter(([, until]) => until > now);
+  return Object.fromEntries(remaining.sort(([, a], [, b]) => a - b).slice(-(removedNodesMax - 1)));
 }

@@ -4,7 +4,7 @@ import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { Loop } from '../../lib/loop.ts';
 import type { TunnelReport } from '../../model/networks/data-path.ts';
-import { keptEncryption } from '../../model/networks/data-path-order.ts';
+import { findEncryptionToRestore } from '../../model/networks/data-path-order.ts';
 import type { NetworkProblem, Node, NodeDescription, NodeState, NodeStatus } from '../../model/objects.ts';
 import type { ReportedVolume } from '../../model/volumes/volume.ts';
 import type { Store, Transaction } from '../store/port.ts';
@@ -132,7 +132,7 @@ function apply(tx: Transaction, nodeId: string, update: NodeUpdate | undefined, 
 }
 
 function keepEncryption(tx: Transaction, nodeId: string, reached: Pick<TunnelReport, 'step' | 'turn'>): void {
-  const [cluster, dataPath] = [tx.cluster(), keptEncryption(tx, nodeId, reached)];
+  const [cluster, dataPath] = [tx.cluster(), findEncryptionToRestore(tx, nodeId, reached)];
   if (cluster !== undefined && dataPath !== undefined) tx.update('cluster', { ...cluster, dataPath });
 }
 

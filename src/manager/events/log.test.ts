@@ -4,7 +4,7 @@ import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import type { ClusterEvent } from '../../model/messages/event.ts';
 import { MemoryStore } from '../store/store.ts';
 import { EventLog } from './log.ts';
-import { keptBytesMax, keptMs, Segments } from './segments.ts';
+import { retainedBytesMax, retentionMs, Segments } from './segments.ts';
 import { MemoryFiles } from './testing/memory-files.ts';
 
 const dayMs = 24 * 3_600_000;
@@ -84,7 +84,7 @@ test('a full disk is one gap', async () => {
 test('events go after 30 days', async () => {
   const { create, kept, clock, files } = await manager();
   for (const id of ['a', 'b', 'c']) {
-    await clock.advance(keptMs * 0.6);
+    await clock.advance(retentionMs * 0.6);
     await create(id);
   }
   expect([await kept(), files.texts.size]).toEqual([['b', 'c'], 2]);
@@ -93,7 +93,7 @@ test('events go after 30 days', async () => {
 test('the oldest segment goes at 64 MiB', async () => {
   const [files, clock] = [new MemoryFiles(), new VirtualClock()];
   const now = clock.now();
-  const text = 'x'.repeat(keptBytesMax / 64);
+  const text = 'x'.repeat(retainedBytesMax / 64);
   for (let age = 64; age > 0; age--) files.texts.set(now - age, text);
   const segments = new Segments(files, clock);
   await segments.open();
@@ -105,7 +105,7 @@ test('the oldest segment goes at 64 MiB', async () => {
 async function fullManager(ageMs: number) {
   const files = new MemoryFiles();
   const oldest = new VirtualClock().now() - ageMs;
-  for (const name of [oldest, oldest + dayMs]) files.texts.set(name, 'x'.repeat(keptBytesMax / 2));
+  for (const name of [oldest, oldest + dayMs]) files.texts.set(name, 'x'.repeat(retainedBytesMax / 2));
   return { ...(await manager(files)), keptSince: oldest + dayMs };
 }
 
@@ -123,12 +123,12 @@ test('a read that begins before what the 64 MiB have left gets a gap there, also
     [Symbol.asyncIterator]()
     .next();
   expect(value).toMatchObject([{ action: 'gap', at: keptSince - 1 }]);
-  await clock.advance(keptMs - dayMs);
+  await clock.advance(retentionMs - dayMs);
   expect(await kept()).toEqual(['a']);
 });
 
 test('events that were older than 30 days leave no gap', async () => {
-  const { create, kept, files, keptSince } = await fullManager(keptMs + dayMs);
+  const { create, kept, files, keptSince } = await fullManager(retentionMs + dayMs);
   await create('a');
   expect([await kept(), Math.min(...files.texts.keys())]).toEqual([['a'], keptSince]);
 });

@@ -10,7 +10,7 @@ import { SerialQueue } from '../../lib/serial-queue.ts';
 import type { ClusterEvent, EventQuery, EventSource } from '../../model/messages/event.ts';
 import type { CommitEvent, Store } from '../store/port.ts';
 import { eventsOf } from './attributes.ts';
-import { type EventBatch, keptBytesMax, type SegmentFiles, Segments } from './segments.ts';
+import { type EventBatch, retainedBytesMax, type SegmentFiles, Segments } from './segments.ts';
 
 export interface EventLogOptions {
   readonly store: Pick<Store, 'view' | 'subscribe'>;
@@ -27,7 +27,7 @@ const waitingMax = 200;
 const gapReasons = {
   snapshot: 'this manager caught up from a snapshot; another manager may have them',
   disk: 'this manager could not write to its disk; another manager may have them',
-  size: `a manager keeps only the newest ${keptBytesMax / 2 ** 20} MiB`,
+  size: `a manager keeps only the newest ${retainedBytesMax / 2 ** 20} MiB`,
 };
 
 export class EventLog implements EventSource {

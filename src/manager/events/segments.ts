@@ -34,8 +34,8 @@ interface StoredBatch extends EventBatch {
 }
 
 const dayMs = 24 * 3_600_000;
-export const keptMs = 30 * dayMs;
-export const keptBytesMax = 64 * 1024 * 1024;
+export const retentionMs = 30 * dayMs;
+export const retainedBytesMax = 64 * 1024 * 1024;
 /**
  * The size at which a segment ends, because a reader parses a whole segment in one turn of the
  * event loop. A segment also ends after a day.
@@ -101,7 +101,7 @@ export class Segments {
   }
 
   #findStart({ since }: EventQuery): number {
-    return Math.max(since, this.#clock.now() - keptMs);
+    return Math.max(since, this.#clock.now() - retentionMs);
   }
 
   #current(): Segment {
@@ -116,8 +116,8 @@ export class Segments {
   async #prune(): Promise<void> {
     let totalBytes = this.#segments.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
     for (const { name, sizeBytes } of this.#segments.slice(0, -1)) {
-      const isRecent = name + dayMs + keptMs > this.#clock.now();
-      if (totalBytes <= keptBytesMax && isRecent) return;
+      const isRecent = name + dayMs + retentionMs > this.#clock.now();
+      if (totalBytes <= retainedBytesMax && isRecent) return;
       await this.#files.remove(name);
       this.#segments.shift();
       totalBytes -= sizeBytes;

@@ -87,8 +87,10 @@ interface Alert {
 /** Compares the problems with what was sent before, and returns the message that is due. */
 export function decideNotification(observation: Observation): Notification {
   const { now } = observation;
-  const kept = Object.entries(observation.notices).filter(([, { isOver, at }]) => !isOver || now - at < rememberedMs);
-  const notices = new Map(kept);
+  const remaining = Object.entries(observation.notices).filter(
+    ([, { isOver, at }]) => !isOver || now - at < rememberedMs,
+  );
+  const notices = new Map(remaining);
   // Problems are told apart by code and subject, because their texts change with their figures.
   const present = Map.groupBy(observation.problems.filter(isFault), ({ code, subject }) => `${code} ${subject.id}`);
   const keys = [...new Set([...notices.keys(), ...present.keys()])].slice(0, noticesMax);

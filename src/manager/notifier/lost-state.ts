@@ -38,10 +38,11 @@ export async function notifyOfLostState(
 ): Promise<void> {
   const url = getReceiverUrl(view, 'notify');
   if (url === undefined || internet === undefined) return;
-  const kept = file === undefined ? 'It could not save that state: see its log' : `It has kept that state in ${file}`;
+  const consequence =
+    file === undefined ? 'It could not save that state: see its log' : `It has kept that state in ${file}`;
   const text = sign(
     getHostname(view, nodeId),
-    `the cluster was restored or recovered without this manager, which has given up its own state. Changes that only it knew are undone. ${kept}`,
+    `the cluster was restored or recovered without this manager, which has given up its own state. Changes that only it knew are undone. ${consequence}`,
   );
   const backoff = new Backoff(retry);
   while (!ended.aborted) {

@@ -12,7 +12,7 @@ import { readStack, type Stack, withOutcome } from '../../releases/rollback/stac
 import { hasServed } from '../../releases/trial.ts';
 import {
   isHandingOver,
-  listKeptRoutes,
+  listUnchangedRoutes,
   listUnreached,
   noteUnreached,
   noteUnreachedBefore,
@@ -106,7 +106,7 @@ export class DeploysLoop extends CommitLoop {
     const writer = { write: keepOutcome, again: ({ name }: Item) => this.#due.add(name) };
     const asking = new Map<string, number>();
     const postpone: Ask = (name, { number }) => void asking.set(name, number);
-    await this.work(this.#judge([...this.#due], postpone), writer);
+    await this.work(this.#listOutcomeSteps([...this.#due], postpone), writer);
     if (asking.size === 0 || this.isStopped) return;
     const addresses = await abortable(findUnreachedRoutes(), this.#stopped.signal);
     const answer: Ask = (name, { number }) => {
@@ -115,10 +115,10 @@ export class DeploysLoop extends CommitLoop {
       this.#asked.set(name, number);
       return { deploy: number, addresses, isFirst };
     };
-    await this.work(this.#judge([...asking.keys()], answer), writer);
+    await this.work(this.#listOutcomeSteps([...asking.keys()], answer), writer);
   }
 
-  *#judge(names: readonly string[], ask: Ask): Generator<Step<Item>, void> {
+  *#listOutcomeSteps(names: readonly string[], ask: Ask): Generator<Step<Item>, void> {
     const { store, clock } = this.#options;
     for (const name of names) {
       for (const set of [this.#due, this.#changed, this.#open]) set.delete(name);
@@ -131,7 +131,7 @@ export class DeploysLoop extends CommitLoop {
       this.spend(stack.services.length);
       this.#open.set(name, stack.services.length);
       const unasked = withOutcome(stack);
-      const mustAsk = needsAnswer(unasked) || (this.#asked.get(name) !== deploy.number && hasKeptRoutes(stack));
+      const mustAsk = needsAnswer(unasked) || (this.#asked.get(name) !== deploy.number && hasUnchangedRoutes(stack));
       const answer = mustAsk ? ask(name, deploy) : undefined;
       if (mustAsk && answer === undefined) {
         yield;
@@ -153,9 +153,9 @@ function getOutcome(stack: Stack): DeployOutcome | undefined {
   return getPresent(stack)?.outcome;
 }
 
-function hasKeptRoutes(stack: Stack): boolean {
+function hasUnchangedRoutes(stack: Stack): boolean {
   const deploy = getPresent(stack);
-  return deploy !== undefined && stack.services.some((one) => listKeptRoutes(stack.view, one, deploy).length > 0);
+  return deploy !== undefined && stack.services.some((one) => listUnchangedRoutes(stack.view, one, deploy).length > 0);
 }
 
 /** Whether the outcome of a judged stack depends on what the proxies say now. */
@@ -164,7 +164,7 @@ function needsAnswer(judged: Stack): boolean {
   const deploy = getPresent(judged);
   if (deploy === undefined) return false;
   if (deploy.unreached !== undefined || services.some((one) => isHandingOver(view, one, deploy, now))) return true;
-  return deploy.outcome?.state === 'worked' && hasKeptRoutes(judged);
+  return deploy.outcome?.state === 'worked' && hasUnchangedRoutes(judged);
 }
 
 /** Judges the stack's present deploy with the proxies' answer. */
@@ -218,11 +218,11 @@ function isNews(stored: Stack, judged: Stack): boolean {
 
 function keepOutcome(tx: Transaction, { name, answer }: Item): void {
   const stack = readStack(tx, name, tx.now);
-  const keeper = stack?.services.find(({ stackHistory }) => stackHistory !== undefined);
-  if (stack === undefined || keeper === undefined) return;
+  const holder = stack?.services.find(({ stackHistory }) => stackHistory !== undefined);
+  if (stack === undefined || holder === undefined) return;
   const hasAnswer = answer?.deploy === stack.history.present && isOpen(stack);
   const judged = hasAnswer ? withProxyAnswer(stack, answer) : withOutcome(stack);
   // The stack has changed since it was judged, so the loop comes back to it.
   if (!hasAnswer && needsAnswer(judged)) return;
-  writeHistory(tx, name, { ...judged.history, judged: { at: tx.now, writtenAt: getWriteTime(keeper) } });
+  writeHistory(tx, name, { ...judged.history, judged: { at: tx.now, writtenAt: getWriteTime(holder) } });
 }

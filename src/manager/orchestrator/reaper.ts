@@ -17,7 +17,7 @@ import { hasDependencies } from '../../releases/dependencies.ts';
 import { hasRun } from '../../releases/migration.ts';
 import { hasCrashed } from '../../tasks/renewal.ts';
 import { isJob, parseSlotKey, slotKey, slotOf, tasksInSlot } from '../../tasks/slot.ts';
-import { isHistory, isKept, isOnNode, isWanted } from '../../tasks/task.ts';
+import { isHistory, isInSlot, isOnNode, isWanted } from '../../tasks/task.ts';
 import type { Step } from '../store/commit-loop.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
 import { type Transaction } from '../store/port.ts';
@@ -33,14 +33,14 @@ const historyDefault = 5;
  * limit keeps all history.
  */
 export function decideReap(tasks: readonly Task[], service: Service | undefined, limit: number): readonly Task[] {
-  const unwanted = tasks.filter((task) => !isOnNode(task) && (service === undefined || !isKept(task)));
+  const unwanted = tasks.filter((task) => !isOnNode(task) && (service === undefined || !isInSlot(task)));
   // Of a deleted service, keep the wanted tasks that have addresses. The quarantine of those
   // addresses counts from the task's end, which the reconciler has yet to write.
   if (service === undefined) return unwanted.filter((task) => !isWanted(task) || !task.attachments?.length);
   // The earlier runs of a scheduled job do not count as history: the reconciler removes them.
   const isEarlierRun = ({ jobIteration }: Task) =>
     service.jobStatus?.schedule !== undefined && jobIteration !== service.jobStatus.iteration;
-  const history = tasks.filter((task) => isKept(task) && !isEarlierRun(task));
+  const history = tasks.filter((task) => isInSlot(task) && !isEarlierRun(task));
   const { maxAttempts } = effectiveRestartPolicy(service.spec.TaskTemplate.RestartPolicy);
   const max = maxAttempts > 0 ? maxAttempts + 1 : limit;
   if (max < 0) return unwanted;
@@ -164,7 +164,7 @@ function reap(tx: Transaction, task: Task): void {
   keepEvidence(tx, service, task);
   const hasMounts = (task.spec.ContainerSpec.Mounts ?? []).length > 0;
   for (const old of hasMounts ? [...tx.tasksOfService(service.id)] : tasksInSlot(tx, service.id, slotOf(task))) {
-    if (old.runningSince !== undefined && old.isSuperseded !== true && isKept(old) && supersedes(task, old))
+    if (old.runningSince !== undefined && old.isSuperseded !== true && isInSlot(old) && supersedes(task, old))
       tx.update('task', { ...old, isSuperseded: true });
   }
 }

@@ -120,10 +120,10 @@ export function keepsTask(view: ClusterView, { id, from, phase }: Move): boolean
   const isDrained = view.get('node', from)?.spec.Availability === 'drain';
   // The move may have stopped the task before the move failed. The slot's next task is then
   // pending.
-  const isKeptBack = (task: Task) =>
+  const isHeldBack = (task: Task) =>
     leavingSince(task) !== undefined && (isLive(task) || view.tasksOfSlot(task.serviceId, task.slot).some(isPending));
   return [...view.tasksOfNode(from)].some(
-    (task) => (isDrained || isKeptBack(task)) && findFailedMove(view, task, from)?.id === id,
+    (task) => (isDrained || isHeldBack(task)) && findFailedMove(view, task, from)?.id === id,
   );
 }
 

@@ -37,8 +37,8 @@ const progressMs = 2_000;
  * How long an ended move stays in the store, so that clients can read its end and further attempts
  * keep their distance.
  */
-const keptMs = 3_600_000;
-const keptMax = 200;
+const retentionMs = 3_600_000;
+const retainedMax = 200;
 
 export class Mover extends CommitLoop {
   readonly #options: MoverOptions;
@@ -107,12 +107,12 @@ export class Mover extends CommitLoop {
     const ended = [...view.list('move')].filter((move) => hasEnded(move.phase) && !keepsTask(view, move));
     for (const move of view.list('move')) if (move.phase === 'failed') this.#clean(move);
     for (const [at, move] of ended.entries()) {
-      if (at >= ended.length - keptMax && clock.now() < move.meta.updatedAt + keptMs) continue;
+      if (at >= ended.length - retainedMax && clock.now() < move.meta.updatedAt + retentionMs) continue;
       await this.#write((tx) => tx.remove('move', move.id));
       this.#cleaned.delete(move.id);
     }
     this.#isBusy = listActiveMoves(view).length > 0;
-    const expiry = ended[0] && ended[0].meta.updatedAt + keptMs;
+    const expiry = ended[0] && ended[0].meta.updatedAt + retentionMs;
     this.wakeAt(
       this.#isBusy || this.#waitingTasks.size + this.#nodesToPlan.size > 0 ? clock.now() + progressMs : expiry,
     );

@@ -21,7 +21,7 @@ export function hasCarriedOut({ tunnel }: Node, { step, turn }: DataPathOrder): 
  * the backup was made. Returns undefined if the stored order holds. The cluster believes a node
  * only in favour of encryption, and only until the node's first report.
  */
-export function keptEncryption(
+export function findEncryptionToRestore(
   view: ClusterView,
   nodeId: string,
   reached: Pick<TunnelReport, 'step' | 'turn'>,

@@ -76,9 +76,9 @@ function isPort(address: string): boolean {
 
 /** Returns `earlier` with those routes and ports of `present` that have these addresses. */
 export function keepAddresses(earlier: ServiceSpec, present: ServiceSpec, addresses: readonly string[]): ServiceSpec {
-  const kept = new Set(addresses);
-  const routes = routesOf(present).filter((route) => kept.has(routeAddress(route)));
-  const ports = (present.EndpointSpec?.Ports ?? []).filter((port) => kept.has(formatPort(port)));
+  const remaining = new Set(addresses);
+  const routes = routesOf(present).filter((route) => remaining.has(routeAddress(route)));
+  const ports = (present.EndpointSpec?.Ports ?? []).filter((port) => remaining.has(formatPort(port)));
   const label = [...routesOf(earlier), ...routes].map(formatRoute).join(' ');
   const Ports = [...(earlier.EndpointSpec?.Ports ?? []), ...ports];
   return {
@@ -92,12 +92,15 @@ export function keepAddresses(earlier: ServiceSpec, present: ServiceSpec, addres
 export function omitAddresses(spec: ServiceSpec, addresses: readonly string[]): ServiceSpec {
   const { [ownLabels.routes.name]: _, ...others } = spec.Labels;
   const [routes, ports] = [routesOf(spec), spec.EndpointSpec?.Ports ?? []];
-  const kept = routes.filter((route) => !addresses.includes(routeAddress(route)));
-  const Labels = { ...others, ...(kept.length > 0 && { [ownLabels.routes.name]: kept.map(formatRoute).join(' ') }) };
+  const remaining = routes.filter((route) => !addresses.includes(routeAddress(route)));
+  const Labels = {
+    ...others,
+    ...(remaining.length > 0 && { [ownLabels.routes.name]: remaining.map(formatRoute).join(' ') }),
+  };
   const Ports = ports.filter((port) => !addresses.includes(formatPort(port)));
   return {
     ...spec,
-    ...(kept.length < routes.length && { Labels }),
+    ...(remaining.length < routes.length && { Labels }),
     ...(Ports.length < ports.length && { EndpointSpec: { ...spec.EndpointSpec, Ports } }),
   };
 }

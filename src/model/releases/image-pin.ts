@@ -48,7 +48,7 @@ export function keepingPin(spec: ServiceSpec, current: ServiceSpec | undefined):
   return withImage(spec, pinned, current.TaskTemplate.Placement?.Platforms);
 }
 
-export function keptPinText({ Name, TaskTemplate }: ServiceSpec): string {
+export function describeStayingPin({ Name, TaskTemplate }: ServiceSpec): string {
   return `service ${Name} keeps its image ${TaskTemplate.ContainerSpec.Image} on all nodes`;
 }
 

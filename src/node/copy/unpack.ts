@@ -116,15 +116,15 @@ async function create(path: Buffer, entry: TarEntry, content: AsyncIterable<Buff
 
 function setAttributes(path: Buffer, { type, uid, gid, mode, modifiedAt }: TarEntry): void {
   if (type === 'hardLink') return;
-  let kept = mode;
+  let allowed = mode;
   try {
     lchownSync(path, uid, gid);
   } catch (error) {
     // NFS with `root_squash` and FAT let root write, but choose the owner themselves.
     if (!hasCode(error, 'EPERM')) throw error;
-    kept &= ~setuidAndSetgid;
+    allowed &= ~setuidAndSetgid;
   }
   // A new owner clears the setuid bit, so the mode comes second.
-  if (type !== 'link') chmodSync(path, kept);
+  if (type !== 'link') chmodSync(path, allowed);
   lutimesSync(path, modifiedAt, modifiedAt);
 }

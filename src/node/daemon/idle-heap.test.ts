@@ -5,7 +5,7 @@ import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { shrinkHeapWhenIdle } from './idle-heap.ts';
 
 const minuteMs = 60_000;
-const keptBytes = 30e6;
+const getRetainedBytes = 30e6;
 
 /** A daemon whose heap has garbage, on a host that collects `bytesPerMs`. */
 function start(bytesPerMs = 500_000) {
@@ -17,7 +17,7 @@ function start(bytesPerMs = 500_000) {
     measureSpeed: () => (host.probes++, bytesPerMs),
     collect() {
       host.pausesMs.push(host.bytes / bytesPerMs);
-      host.bytes = keptBytes;
+      host.bytes = getRetainedBytes;
     },
   });
   return { host, clock, stop };
@@ -26,7 +26,7 @@ function start(bytesPerMs = 500_000) {
 test('a daemon at rest collects once, and again only after its heap has grown', async () => {
   const { host, clock, stop } = start();
   await clock.advance(10 * minuteMs);
-  expect(host).toMatchObject({ bytes: keptBytes, pausesMs: [80] });
+  expect(host).toMatchObject({ bytes: getRetainedBytes, pausesMs: [80] });
   host.bytes += 3e6;
   await clock.advance(minuteMs);
   expect(host.pausesMs).toHaveLength(1);
@@ -47,7 +47,7 @@ test('a busy daemon collects only once it is at rest', async () => {
   }
   expect(host).toMatchObject({ probes: 0, pausesMs: [] });
   await clock.advance(minuteMs);
-  expect(host.bytes).toBe(keptBytes);
+  expect(host.bytes).toBe(getRetainedBytes);
 });
 
 test('a slower host collects only smaller heaps', async () => {

@@ -23,7 +23,7 @@ const networksLimitMs = 10_000;
  * How long the doubts about addresses are cached. Many requests ask for `info`, and listing a
  * host's addresses reads every container's link.
  */
-const doubtsKeptMs = 5_000;
+const doubtsRetentionMs = 5_000;
 
 export class OwnAddresses {
   readonly #options: OwnAddressesOptions;
@@ -82,7 +82,7 @@ export class OwnAddresses {
     const now = clock.monotonic();
     if (this.#doubts === undefined || now >= this.#doubts.until)
       this.#doubts = {
-        until: now + doubtsKeptMs,
+        until: now + doubtsRetentionMs,
         list: addressDoubts(identity.current, interfaceAddresses(), hostname),
       };
     return this.#doubts.list;

@@ -25,7 +25,7 @@ export interface BackupsOptions {
 }
 
 const everyMs = 12 * 3600_000;
-const keptMax = 14;
+const retainedMax = 14;
 const checkIntervalMs = 60_000;
 /** `2026-12-21T06-40-45Z.backup`: the names sort chronologically. */
 const namePattern = /^(\d{4}-\d\d-\d\dT\d\d)-(\d\d)-(\d\d)Z\.backup$/;
@@ -90,7 +90,7 @@ export class Backups {
     // The new file is kept out of the removal, because it has the earliest name after the clock was
     // set back.
     const others = (await this.#names()).filter((name) => !name.startsWith(stamp));
-    for (const name of others.slice(0, 1 - keptMax)) await rm(join(directory, name), { force: true });
+    for (const name of others.slice(0, 1 - retainedMax)) await rm(join(directory, name), { force: true });
     return path;
   }
 

@@ -40,7 +40,7 @@ interface ServiceReturn {
 
 interface ChosenFiles {
   /** The versions that take the place of the target's. */
-  readonly kept: readonly FileVersion[];
+  readonly laterFiles: readonly FileVersion[];
   /** The rotated versions that the service has now, and gives up because they have failed. */
   readonly failed: readonly FileVersion[];
 }
@@ -49,15 +49,15 @@ interface ChosenFiles {
 export function chooseFiles(way: ServiceReturn): ChosenFiles {
   const { service, target } = way;
   const replaced = listVersions(target.spec.TaskTemplate).filter(({ ID }) => !usesVersion(service.spec, ID));
-  if (replaced.length === 0) return { kept: [], failed: [] };
+  if (replaced.length === 0) return { laterFiles: [], failed: [] };
   const rotated = listRotated(service, target);
   // Such a service has nothing to roll back, and the earlier password is no more likely to work.
-  if (rotated.length === replaced.length && isLeftAlone(way)) return { kept: rotated, failed: [] };
+  if (rotated.length === replaced.length && isLeftAlone(way)) return { laterFiles: rotated, failed: [] };
   const used = listUsedVersions(way);
   const newest = replaced.flatMap((file) => used.findLast((one) => isSameFile(one, file)) ?? []);
   const rotations = (service.rotations ?? []).filter(({ revision }) => revision > target.number);
   return {
-    kept: newest.filter(({ ID }) => !usesVersion(target.spec, ID)),
+    laterFiles: newest.filter(({ ID }) => !usesVersion(target.spec, ID)),
     failed: rotations.map(({ to }) => to).filter((file) => usesVersion(service.spec, file.ID) && hasFailed(way, file)),
   };
 }

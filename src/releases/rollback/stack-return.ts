@@ -137,8 +137,8 @@ export function findReturn(
   const target = findDeployedRevision(view, service, deploy);
   if (target === undefined) return undefined;
   const files = chooseFiles({ stack, service, deploy, target });
-  const kept = files.kept.filter(({ Kind, ID }) => !withSecrets || Kind !== 'secret' || isUpload(view, ID));
-  const earlier = withVersions(withPresentNetworks(view, service.id, target.spec), kept);
+  const laterFiles = files.laterFiles.filter(({ Kind, ID }) => !withSecrets || Kind !== 'secret' || isUpload(view, ID));
+  const earlier = withVersions(withPresentNetworks(view, service.id, target.spec), laterFiles);
   // Sizes go back once. After that they are the user's again.
   const [from, to] = [history.present, deploy].map((number) => findPoint(service, number)?.mode);
   const guarded = protectRoutes(stack, service, deploy, earlier);
@@ -149,7 +149,7 @@ export function findReturn(
     TaskTemplate: { ...earlier.TaskTemplate, ForceUpdate: service.spec.TaskTemplate.ForceUpdate ?? 0 },
   };
   const spec = isOff({ ...service, spec: whole }) ? leaveServed(view, service, deploy, whole) : whole;
-  return { spec, to: target.number, ...nonEmpty({ kept, addresses, failed: withSecrets ? [] : files.failed }) };
+  return { spec, to: target.number, ...nonEmpty({ laterFiles, addresses, failed: withSecrets ? [] : files.failed }) };
 }
 
 function listSiblings(view: ClusterView, { id, spec }: Service): readonly Service[] {

@@ -5,7 +5,7 @@ import { revisionsOf, withPresentNetworks } from '../../model/releases/revisions
 import { findSourceRevision, keepAccessRules } from '../../model/releases/rollback.ts';
 import {
   describeFailedVersions,
-  describeKeptVersions,
+  describeLaterVersions,
   isSameFile,
   withVersions,
 } from '../../model/services/file-versions.ts';
@@ -23,7 +23,7 @@ export interface WayBack {
   /** The revisions that the rollback skips. Absent: it leads where it was asked to. */
   readonly skip?: Skip;
   /** The rotated versions of secrets and configs that replace those of the earlier spec. */
-  readonly kept?: readonly FileVersion[];
+  readonly laterFiles?: readonly FileVersion[];
   /** The present versions that have failed. The last that have served take their places. */
   readonly failed?: readonly FileVersion[];
   /** The present routes and ports that stay, because a removed service had them. */
@@ -54,10 +54,10 @@ export function findWayBack(view: ClusterView, service: Service, asked: Asked, n
   if (isSame && asked.isOfDeploy !== true) return way;
   const [moment, undone] = [{ view, now }, number ?? target.number];
   const failed = rotated.filter((one) => isRejected(moment, service, one, undone));
-  const kept = rotated.flatMap((file) =>
+  const laterFiles = rotated.flatMap((file) =>
     failed.includes(file) ? (findLastServedVersion(moment, service, { file, target, undone }) ?? []) : file,
   );
-  return { ...way, spec: withVersions(spec, kept), ...nonEmpty({ kept, failed }) };
+  return { ...way, spec: withVersions(spec, laterFiles), ...nonEmpty({ laterFiles, failed }) };
 }
 
 /**
@@ -76,9 +76,9 @@ export function findEarlierRelease(service: Service, revisions: readonly Revisio
  * Says which of the service's present secrets and configs stay. The caller puts the subject of the
  * sentence in front.
  */
-export function describeKept({ kept = [], failed = [] }: WayBack): string | undefined {
-  const staying = kept.filter((version) => !failed.some((one) => isSameFile(one, version)));
-  return staying.length === 0 ? undefined : describeKeptVersions(staying);
+export function describeLaterFiles({ laterFiles = [], failed = [] }: WayBack): string | undefined {
+  const staying = laterFiles.filter((version) => !failed.some((one) => isSameFile(one, version)));
+  return staying.length === 0 ? undefined : describeLaterVersions(staying);
 }
 
 /**

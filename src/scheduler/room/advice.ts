@@ -22,8 +22,8 @@ import { hostPortNames } from '../node-info.ts';
 import { rank } from '../rank.ts';
 import { whyStays } from '../rebalance.ts';
 import { scheduleGroup } from '../schedule.ts';
+import { needsRoom } from './former.ts';
 import { needsPredecessorRoom } from './handover.ts';
-import { needsRoom } from './kept.ts';
 import { findBond } from './only-node.ts';
 import { findShortage, type Shortage } from './shortage.ts';
 

@@ -16,7 +16,7 @@ import type { ClusterIndex } from '../cluster-index.ts';
 import { filtersFor, firstRefusal, isAboutRoom } from '../filters.ts';
 import type { NodeInfo } from '../node-info.ts';
 import { refusalAt } from '../schedule.ts';
-import { needsRoom } from './kept.ts';
+import { needsRoom } from './former.ts';
 import type { SpecBonds } from './only-node.ts';
 import { compareRequests, listRoomRequests, type RoomRequest } from './requests.ts';
 
@@ -199,7 +199,7 @@ export class Bookings {
  * during a handover it may exceed the limit of replicas per node.
  */
 function fits(info: NodeInfo, { task, reason }: RoomRequest): boolean {
-  if (reason !== 'kept') return refusalAt(info, task) === undefined;
+  if (reason !== 'former') return refusalAt(info, task) === undefined;
   const filters = filtersFor(task).filter(
     ({ name }) => isAboutRoom(name) && (name !== 'maxReplicas' || task.handover === undefined),
   );

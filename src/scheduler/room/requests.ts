@@ -13,22 +13,27 @@ import { imaginedTask } from '../../tasks/hypothetical-task.ts';
 import { followedBy } from '../../tasks/neighbours.ts';
 import { slotOutcome } from '../../tasks/outcome.ts';
 import { type Slot, slotKey, tasksInSlot } from '../../tasks/slot.ts';
-import { isKept, isOnNode, isWanted, waitOf } from '../../tasks/task.ts';
+import { isInSlot, isOnNode, isWanted, waitOf } from '../../tasks/task.ts';
+import { getRoom, listOngoingTasks, needsRoom } from './former.ts';
 import { getRoomId } from './ids.ts';
-import { getRoom, listOngoingTasks, needsRoom } from './kept.ts';
 import { type Bond, findBond, type SpecBonds } from './only-node.ts';
 
 export interface RoomRequest {
   readonly nodeId: string;
-  /** `kept`: the slot had this room. Any other reason says why the slot has no other node. */
-  readonly reason: 'kept' | Bond['reason'];
+  /** `reserved`: the slot had this room. Any other reason says why the slot has no other node. */
+  readonly reason: 'former' | Bond['reason'];
   /** An imagined task of the slot that is as large as the room, with an id of its own. */
   readonly task: Task;
-  /** With `kept`: when the slot's last task left the room. */
+  /** With `reserved`: when the slot's last task left the room. */
   readonly leftAt?: number;
 }
 
-export const requestRanks: Readonly<Record<RoomRequest['reason'], number>> = { kept: 0, global: 1, volume: 2, spec: 3 };
+export const requestRanks: Readonly<Record<RoomRequest['reason'], number>> = {
+  former: 0,
+  global: 1,
+  volume: 2,
+  spec: 3,
+};
 
 /**
  * Orders a node's requests, the first to be served first. After a drain, other slots may have got a
@@ -51,14 +56,15 @@ export function listRoomRequests(
 ): readonly RoomRequest[] {
   if (isStopped(service) || isBetweenRuns(service) || isCancelled(view, service)) return [];
   const tasks = tasksInSlot(view, service.id, slot).filter(
-    (task) => isKept(task) && task.jobIteration === service.jobStatus?.iteration,
+    (task) => isInSlot(task) && task.jobIteration === service.jobStatus?.iteration,
   );
-  const kept = new Map<string, RoomRequest>();
+  const reserved = new Map<string, RoomRequest>();
   for (const task of listOngoingTasks(tasks, service)) {
     const room = getRoom(task);
-    if (room !== undefined && mayReturnTo(view, task, room)) kept.set(room.taskId, requestKeptRoom(view, task, room));
+    if (room !== undefined && mayReturnTo(view, task, room))
+      reserved.set(room.taskId, requestFormerRoom(view, task, room));
   }
-  if (kept.size > 0) return [...kept.values()];
+  if (reserved.size > 0) return [...reserved.values()];
   const next = tasks.some(isWanted) ? tasks.findLast(awaitsNode) : imagineGlobalTask(service, slot, tasks);
   if (next === undefined || !needsRoom(next)) return [];
   const bond = findBond(view, next, known);
@@ -72,14 +78,14 @@ export function mayReturnTo(view: ClusterView, task: Task, { nodeId, taskId }: K
   return (waitOf(task)?.nodeId ?? nodeId) === nodeId && constraintsMatch(task.spec.Placement?.Constraints, node);
 }
 
-function requestKeptRoom(
+function requestFormerRoom(
   view: ClusterView,
   task: Task,
   { nodeId, taskId, endpoint, reservations }: KeptRoom,
 ): RoomRequest {
   const spec = { ...task.spec, Resources: defined({ Reservations: reservations }) };
   const leftAt = view.get('task', taskId)?.status.timestamp ?? task.meta.createdAt;
-  return { nodeId, reason: 'kept', leftAt, task: { ...task, id: getRoomId(taskId), spec, endpoint } };
+  return { nodeId, reason: 'former', leftAt, task: { ...task, id: getRoomId(taskId), spec, endpoint } };
 }
 
 /**

@@ -8,7 +8,7 @@ import type { ClusterIndex } from '../cluster-index.ts';
 import type { FitContext } from '../node-fit.ts';
 import { genericCounts, hostPortNames, type NodeInfo } from '../node-info.ts';
 import { placeAt, refusalAt } from '../schedule.ts';
-import { needsRoom } from './kept.ts';
+import { needsRoom } from './former.ts';
 import { findBond, type SpecBonds } from './only-node.ts';
 import { mayReturnTo, type RoomRequest, requestRanks } from './requests.ts';
 
@@ -31,9 +31,9 @@ export function findShortage(context: FitContext, task: Task, info: NodeInfo): S
   const queue = listWaiting(context).filter(({ nodeId = info.node.id }) => nodeId === info.node.id);
   const at = queue.findIndex((one) => one.task.id === task.id);
   const before = (at < 0 ? queue : queue.slice(0, at)).slice(0, rivalsMax);
-  const keepers = before.filter(({ reason }) => reason === 'kept').map((one) => one.task);
+  const returning = before.filter(({ reason }) => reason === 'former').map((one) => one.task);
   const rivals = before.map((one) => one.task).filter(({ serviceId }) => serviceId !== task.serviceId);
-  const holders = [...[...context.view.tasksOfNode(info.node.id)].filter(isOnNode), ...keepers].filter((other) =>
+  const holders = [...[...context.view.tasksOfNode(info.node.id)].filter(isOnNode), ...returning].filter((other) =>
     competes(other, task),
   );
   const endsWithout = (gone: readonly Task[]) =>
@@ -79,7 +79,7 @@ function listWaiting({ view, index }: FitContext): readonly Waiting[] {
   const bySpec: SpecBonds = new Map();
   const queue = pending.flatMap((task): readonly Waiting[] => {
     const room = task.keptRoom;
-    if (room !== undefined && mayReturnTo(view, task, room)) return [{ task, nodeId: room.nodeId, reason: 'kept' }];
+    if (room !== undefined && mayReturnTo(view, task, room)) return [{ task, nodeId: room.nodeId, reason: 'former' }];
     return waitOf(task)?.code === 'dependency' ? [] : [{ task, ...findBond(view, task, bySpec) }];
   });
   const rankOf = ({ reason }: Waiting) => (reason === undefined ? requestRanks.spec + 1 : requestRanks[reason]);

@@ -231,9 +231,9 @@ function adviseEmptyStart(context: MoveContext, consumer: VolumeConsumer): reado
 
 /** Chooses the living node that is closest to taking the slot. */
 function chooseRefuge(view: ClusterView, consumer: VolumeConsumer): Node | undefined {
-  const kept = findHomes(view, consumer).find((home) => !isOutOfReach(view, home));
+  const reachable = findHomes(view, consumer).find((home) => !isOutOfReach(view, home));
   const nodes = [...view.list('node')].filter(({ status }) => status.state === 'ready');
-  return kept?.node ?? sortByPreference(nodes, [(node) => mayLiveOn(consumer, node), isReady])[0];
+  return reachable?.node ?? sortByPreference(nodes, [(node) => mayLiveOn(consumer, node), isReady])[0];
 }
 
 /** Says how to clear what keeps the slot from continuing on this node, without its latest files. */

@@ -11,7 +11,7 @@ import { type Advice, markLossy, offerCommand } from '../../model/problem-text.t
 import { listUnmetConstraints, nodeValue, quoteConstraint, readConstraints } from '../../model/values/constraint.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf, nodeReference } from '../../tasks/name.ts';
-import { isKept, isOnNode } from '../../tasks/task.ts';
+import { isInSlot, isOnNode } from '../../tasks/task.ts';
 import { findUsableCopy } from '../../volumes/backups/backups.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
 import type { VolumeConsumer } from '../../volumes/consumers.ts';
@@ -94,7 +94,7 @@ export function offerFewerConstraints({ spec }: VolumeConsumer, node: Node): str
  */
 export function offerTask(view: ClusterView, { spec, task }: VolumeConsumer): string | undefined {
   if (view.serviceByName(spec.Name)?.stopped === true) return `tscluster service start ${spec.Name}`;
-  const slots = new Set([...view.tasksOfService(task.serviceId)].filter(isKept).map(({ slot }) => slot));
+  const slots = new Set([...view.tasksOfService(task.serviceId)].filter(isInSlot).map(({ slot }) => slot));
   if (slots.has(task.slot) || spec.Mode.Replicated === undefined) return undefined;
   // New replicas take the lowest free slots, and scaling down may have kept higher ones.
   const needed = task.slot + [...slots].filter((slot) => slot > task.slot).length;

@@ -12,7 +12,7 @@ import { imagineSuccessor } from '../../tasks/hypothetical-task.ts';
 import { writesTo } from '../../tasks/mounts.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { currentTask } from '../../tasks/slot.ts';
-import { isKept, isOnNode, isWanted } from '../../tasks/task.ts';
+import { isInSlot, isOnNode, isWanted } from '../../tasks/task.ts';
 import type { VolumeCopy } from '../../volumes/claims.ts';
 import { findDefect, getCopy, hasFiles, isOutOfReach } from '../../volumes/claims.ts';
 import type { VolumeConsumer } from '../../volumes/consumers.ts';
@@ -65,13 +65,13 @@ export function planTaskMove(context: MoveContext, request: ControlRequest<'task
     return { consumer, target: node, isRepeated: true, leaving: [], switches: [], lost: [] };
   // A slot that takes another copy of a lost volume keeps those in reach. Moves unite them.
   const stays = (home: VolumeCopy) => !lost.includes(home.volume) && !isOutOfReach(view, home);
-  const kept = lost.length > 0 && !withoutData ? homes.filter(stays) : [];
-  const own = consumer.own.filter((volume) => !kept.some((home) => home.volume === volume));
+  const staying = lost.length > 0 && !withoutData ? homes.filter(stays) : [];
+  const own = consumer.own.filter((volume) => !staying.some((home) => home.volume === volume));
   const nodes =
     node === undefined
       ? listEmptyNodes(view, consumer, homes, lost)
       : [checkTarget(view, { ...consumer, own }, node, withoutData)];
-  const left = homes.filter((home) => !kept.includes(home));
+  const left = homes.filter((home) => !staying.includes(home));
   const target = chooseNode(context, nodes, consumer.task);
   return {
     consumer,
@@ -124,7 +124,7 @@ export function findCurrentTask(view: ClusterView, reference: string): Task | un
   if (name === undefined && task === undefined)
     throw new ClusterError('not_found', `task ${reference} not found: give its id, or a name such as db.1`);
   const service = lookup(view, 'service', name ?? task?.serviceId ?? '');
-  return currentTask(view.tasksOfSlot(service.id, task?.slot ?? Number(number)).filter(isKept));
+  return currentTask(view.tasksOfSlot(service.id, task?.slot ?? Number(number)).filter(isInSlot));
 }
 
 function findSlot(view: ClusterView, reference: string): VolumeConsumer {
@@ -159,15 +159,15 @@ function listEmptyNodes(
   if (!willWait && findDataWait(view, consumer) === undefined)
     throw refused(`${consumer.slot} does not wait for its data: to leave the data all the same, add --node`);
   // The slot keeps the volumes that it can reach.
-  const kept = gone.length + lost.length === 0 ? undefined : homes.find((home) => !gone.includes(home));
-  if (kept !== undefined && kept.node.spec.Availability !== 'active') {
-    const host = hostnameOf(kept.node);
+  const staying = gone.length + lost.length === 0 ? undefined : homes.find((home) => !gone.includes(home));
+  if (staying !== undefined && staying.node.spec.Availability !== 'active') {
+    const host = hostnameOf(staying.node);
     throw refused(
-      `${consumer.slot} keeps its volume "${kept.volume}" on node ${host}, which takes no tasks: use "tscluster node update --availability active ${host}" first`,
+      `${consumer.slot} keeps its volume "${staying.volume}" on node ${host}, which takes no tasks: use "tscluster node update --availability active ${host}" first`,
     );
   }
-  const left = kept === undefined ? homes : gone;
-  const candidates = kept === undefined ? [...view.list('node')] : [kept.node];
+  const left = staying === undefined ? homes : gone;
+  const candidates = staying === undefined ? [...view.list('node')] : [staying.node];
   const open = candidates.filter(
     (node) =>
       findMarkedVolume(consumer.task, node) === undefined &&

@@ -21,8 +21,8 @@ export function renderStack(file: StackFile, { interpolated, name }: RenderOptio
     secrets: sorted(file.secrets),
     configs: sorted(file.configs),
   };
-  const kept = Object.entries(sections).filter(([, entries]) => Object.keys(entries).length > 0);
-  const document = { version: '3.13', name, ...Object.fromEntries(kept) };
+  const remaining = Object.entries(sections).filter(([, entries]) => Object.keys(entries).length > 0);
+  const document = { version: '3.13', name, ...Object.fromEntries(remaining) };
   // All variables are replaced, so every `$` is literal.
   const escaped = interpolated ? changeTexts(document, [], (text) => text.replaceAll('$', '$$$$')) : document;
   // Docker and Compose read YAML 1.1, in which `2024-01-05` and `1_000` are no texts.

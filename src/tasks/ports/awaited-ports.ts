@@ -13,12 +13,12 @@ import { isLiveOn } from '../task.ts';
 import { isOutdated } from '../up-to-date.ts';
 import { translatePorts } from './own-ports.ts';
 
-/** Lists the ports that an update will wait for. `kept`: the slot's tasks, oldest first. */
-export function listPortsToAwait(kept: readonly Task[], service: Service, view: ClusterView): readonly number[] {
-  const ran = kept.findLast(({ runningSince }) => runningSince !== undefined);
+/** Lists the ports that an update will wait for. `inSlot`: the slot's tasks, oldest first. */
+export function listPortsToAwait(inSlot: readonly Task[], service: Service, view: ClusterView): readonly number[] {
+  const ran = inSlot.findLast(({ runningSince }) => runningSince !== undefined);
   // The ports that a failed release was to open are awaited again. Otherwise a second broken
   // release would count as working.
-  const known = kept
+  const known = inSlot
     .filter(({ specVersion, status }) => specVersion === ran?.specVersion || status.state === TaskState.running)
     .flatMap((task) =>
       translatePorts(task, [...(task.acceptedPorts ?? []), ...(task.awaitedPorts ?? [])], { service, view }),

@@ -24,7 +24,7 @@ export class PastReports {
 
   constructor(options: PastReportsOptions) {
     this.#options = options;
-    options.past.onKept(() => {
+    options.past.onDropped(() => {
       if (this.#next?.delayMs === reportEveryMs) this.#reportIn(afterDropMs);
     });
   }

@@ -6,7 +6,7 @@ import type { Foreground } from './foreground.ts';
 import type { Exit, Verdict } from './port.ts';
 
 /** A log retains between this many lines and twice as many. */
-const linesKept = 5_000;
+const linesRetained = 5_000;
 
 export class MemoryContainer {
   readonly id: string;
@@ -65,9 +65,9 @@ export class MemoryContainer {
 
   write(line: LogLine): void {
     this.#lines.push(line);
-    if (this.#lines.length >= 2 * linesKept) {
-      this.#lines.splice(0, linesKept);
-      this.#forgotten += linesKept;
+    if (this.#lines.length >= 2 * linesRetained) {
+      this.#lines.splice(0, linesRetained);
+      this.#forgotten += linesRetained;
     }
     this.changed.notify();
   }

@@ -26,7 +26,7 @@ const endPollMs = 10;
 const script = embed('src/worker/logs/embedded/relay.sh');
 
 /** Returns how many of the newest bytes of each raw file stay on disk until they are read. */
-export function keptBytes({ fileBytesMax, filesMax }: Limits): number {
+export function getRetainedBytes({ fileBytesMax, filesMax }: Limits): number {
   return Math.min(Math.floor((fileBytesMax * filesMax) / 2) + 2 * mebibyte, Number.MAX_SAFE_INTEGER);
 }
 
@@ -35,7 +35,7 @@ export function keptBytes({ fileBytesMax, filesMax }: Limits): number {
  * behind gets a lead, or a fast writer would overtake it again before it has read anything.
  */
 export function readableFrom(offset: number, size: number, limits: Limits): number {
-  const oldest = size - keptBytes(limits);
+  const oldest = size - getRetainedBytes(limits);
   return offset >= oldest ? offset : oldest + mebibyte;
 }
 
@@ -51,7 +51,7 @@ export interface Outputs extends Record<StreamName, string> {
 /** Returns the output addresses for a shim that starts the relay itself. */
 export async function relayForShim(directory: string, limits: Limits): Promise<Outputs> {
   // The shim turns each key and its value into two arguments.
-  const address = `binary:///bin/sh?${encodeURIComponent(await writeScript(directory))}=${keptBytes(limits)}`;
+  const address = `binary:///bin/sh?${encodeURIComponent(await writeScript(directory))}=${getRetainedBytes(limits)}`;
   return { stdout: address, stderr: address };
 }
 
@@ -67,7 +67,7 @@ export async function relayBehindPipes(directory: string, limits: Limits): Promi
   };
   const detached = 'exec setsid -f sh "$1" "$2" 3<"$3" 4<"$4" </dev/null >/dev/null 2>&1';
   try {
-    await run('sh', ['-c', detached, 'sh', path, `${keptBytes(limits)}`, stdout, stderr]);
+    await run('sh', ['-c', detached, 'sh', path, `${getRetainedBytes(limits)}`, stdout, stderr]);
   } catch (error) {
     release();
     throw error;

@@ -66,7 +66,7 @@ export class CommandLine {
       });
     const createClient = async () => {
       const client = new Client(address, { transport: new CallingTransport(send) });
-      client.images.listKept = async () => [];
+      client.images.listOnManagers = async () => [];
       return client;
     };
     const env = { TSCLUSTER_HOST: `unix://${address.path}` };

@@ -4,14 +4,14 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { parseHistory } from '../../tools/linearizability/jepsen.ts';
-import { judge } from '../../tools/linearizability/judge.ts';
+import { checkHistories } from '../../tools/linearizability/judge.ts';
 import { record } from '../../tools/linearizability/record.ts';
 
 const printed: string[] = [];
 afterEach(() => printed.splice(0));
 
 function judged(path: string, options = {}): number {
-  return judge(path, (line) => printed.push(line), options);
+  return checkHistories(path, (line) => printed.push(line), options);
 }
 
 function folder(files: Readonly<Record<string, string>>): string {

@@ -17,7 +17,7 @@ export interface Options {
  * Prints a line per history through `print`; gives the exit status: 0 all as expected, 1 not so, 2
  * nothing to judge.
  */
-export function judge(path: string, print: (line: string) => void, options: Options = {}): number {
+export function checkHistories(path: string, print: (line: string) => void, options: Options = {}): number {
   const isFolder = statSync(path).isDirectory();
   const folder = isFolder ? path : dirname(path);
   const names = isFolder ? histories(path) : [basename(path)];
@@ -30,7 +30,7 @@ export function judge(path: string, print: (line: string) => void, options: Opti
   let differ = 0;
   let bad = 0;
   for (const name of names) {
-    const { verdict, detail } = judgeFile(join(folder, name), options);
+    const { verdict, detail } = findVerdict(join(folder, name), options);
     const want = expected?.get(name);
     const wrong = want !== undefined && want !== verdict;
     if (wrong) differ += 1;
@@ -81,7 +81,7 @@ function readVerdicts(folder: string): ReadonlyMap<string, string> | undefined {
   return verdicts;
 }
 
-function judgeFile(path: string, { maxSteps }: Options): { verdict: string; detail: string } {
+function findVerdict(path: string, { maxSteps }: Options): { verdict: string; detail: string } {
   try {
     const history = parseHistory(readFileSync(path, 'utf8'));
     const { verdict, explanation } = check(history, maxSteps === undefined ? {} : { maxSteps });

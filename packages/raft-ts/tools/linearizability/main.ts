@@ -4,7 +4,7 @@
  */
 import { resolve } from 'node:path';
 import { BadHistory } from './jepsen.ts';
-import { judge } from './judge.ts';
+import { checkHistories } from './judge.ts';
 import { record } from './record.ts';
 
 const usage = 'usage: linearizability [--verbose] DIR|FILE… | --record SEED';
@@ -25,14 +25,14 @@ async function main(args: readonly string[]): Promise<number> {
   for (const path of paths) {
     // npm runs scripts in the package's folder, but paths are relative to the user's.
     const from = process.env['INIT_CWD'] ?? process.cwd();
-    status = Math.max(status, judgePath(resolve(from, path), flags.length > 0));
+    status = Math.max(status, checkPath(resolve(from, path), flags.length > 0));
   }
   return status;
 }
 
-function judgePath(path: string, verbose: boolean): number {
+function checkPath(path: string, verbose: boolean): number {
   try {
-    return judge(path, (line) => console.log(line), { verbose });
+    return checkHistories(path, (line) => console.log(line), { verbose });
   } catch (error) {
     // The error of the operating system explains the path.
     if (!(error instanceof BadHistory) && !(error instanceof Error && 'code' in error)) throw error;

@@ -20,7 +20,7 @@ interface Verdict {
   readonly by: string;
 }
 
-async function judge(mutant: Mutant): Promise<Verdict> {
+async function findVerdict(mutant: Mutant): Promise<Verdict> {
   if (mutant.shownBy === 'exploration') return byExploration(mutant);
   const build = await testBuild(mutant);
   try {
@@ -65,7 +65,7 @@ async function main(): Promise<void> {
   if (broken !== undefined) throw new Error(`scenario ${broken.name} fails without any mutant: ${broken.what}`);
   let survivors = 0;
   for (const mutant of chosen) {
-    const { caught, by } = await judge(mutant);
+    const { caught, by } = await findVerdict(mutant);
     if (caught === undefined) survivors += 1;
     console.log(`${caught === undefined ? 'SURVIVED' : 'caught  '} ${by.padEnd(28)} ${mutant.name} [${mutant.report}]`);
     if (caught !== undefined) console.log(`${' '.repeat(38)}${caught}`);

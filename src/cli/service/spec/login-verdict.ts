@@ -65,9 +65,10 @@ export function chooseLogin(lookup: Lookup, flag: NoLookupFlag, warn: (text: str
   // A refused login is stored anyway if the service has no other and the image was not found: the
   // image may be pushed or shared later.
   if (!isRefused || (stored?.outcome === 'absent' && !isFound)) return login?.header;
-  const kept = stored?.outcome === 'absent' ? 'the image needs none' : `${service?.Spec.Name} keeps any that it has`;
+  const consequence =
+    stored?.outcome === 'absent' ? 'the image needs none' : `${service?.Spec.Name} keeps any that it has`;
   warn(
-    `WARNING: ${printable(`${describeRefusal(lookup)}. That login is not stored, and ${kept}.${describeBypass(lookup, flag)}`)}\n`,
+    `WARNING: ${printable(`${describeRefusal(lookup)}. That login is not stored, and ${consequence}.${describeBypass(lookup, flag)}`)}\n`,
   );
   return undefined;
 }

@@ -104,10 +104,10 @@ export function healthcheck(flags: CommonFlags, current: Healthcheck | undefined
     return { Test: ['NONE'] };
   }
   if (!any) return current;
-  const kept = current?.Test?.[0] === 'NONE' ? {} : current;
+  const unchanged = current?.Test?.[0] === 'NONE' ? {} : current;
   const test =
     flags.healthCmd === undefined ? {} : { Test: flags.healthCmd === '' ? [] : ['CMD-SHELL', flags.healthCmd] };
-  return { ...kept, ...test, ...given };
+  return { ...unchanged, ...test, ...given };
 }
 
 export function resources(flags: CommonFlags, current: ResourceRequirements | undefined): ResourceRequirements {

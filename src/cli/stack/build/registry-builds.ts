@@ -49,7 +49,7 @@ export async function chooseBuildOrRegistry(service: ServicePlan, lookups: Looku
   const name = withDefaultTag(imageIn(service.spec));
   const found = await findStackBuild(service.spec, lookups.present, lookups.listPushed);
   if (found === undefined) return { ...service, spec: lookups.resolve() };
-  const [{ kept, build }, pushed] = [found, await lookups.listPushed()];
+  const [{ repinned, build }, pushed] = [found, await lookups.listPushed()];
   const choose = (spec: ServiceSpec, kind: NoticeKind, text: string): Choice => ({
     ...service,
     spec,
@@ -61,16 +61,16 @@ export async function chooseBuildOrRegistry(service: ServicePlan, lookups: Looku
     const now = lookups.lookup && readRegistryTag(lookups.lookup);
     if (now === undefined && lookups.lookup !== undefined) {
       const advice = 'To look up a private image, add --with-registry-auth';
-      return choose(kept, 'registry-build', `keeps ${what}, because its registry cannot be asked. ${advice}`);
+      return choose(repinned, 'registry-build', `keeps ${what}, because its registry cannot be asked. ${advice}`);
     }
-    if (now === undefined || now.digest === '' || now.digest === build.digest) return { ...service, spec: kept };
+    if (now === undefined || now.digest === '' || now.digest === build.digest) return { ...service, spec: repinned };
     if (now.digest === recorded.digest) {
-      const advice = `To take the registry's, run: tscluster service update --image ${shellArgument(`${name}@${now.digest}`, { alwaysQuote: true })} ${kept.Name}`;
-      return choose(kept, 'kept-build', `keeps ${what}, because the registry has no newer image. ${advice}`);
+      const advice = `To take the registry's, run: tscluster service update --image ${shellArgument(`${name}@${now.digest}`, { alwaysQuote: true })} ${repinned.Name}`;
+      return choose(repinned, 'kept-build', `keeps ${what}, because the registry has no newer image. ${advice}`);
     }
   }
   const isInDoubt = recorded === undefined && pinAsBefore(service.spec, lookups.present) !== undefined;
-  if (isInDoubt && lookups.answer === 'keep') return { ...service, spec: kept };
+  if (isInDoubt && lookups.answer === 'keep') return { ...service, spec: repinned };
   const spec = lookups.resolve();
   const digest = digestIn(imageIn(spec));
   if (pushed.some((one) => one.digest === digest)) return { ...service, spec };
@@ -81,7 +81,7 @@ export async function chooseBuildOrRegistry(service: ServicePlan, lookups: Looku
       `takes the registry's image in place of ${what}, because it has changed since`,
     );
   // Without a digest, each node would ask the registry by itself.
-  if (isInDoubt && digest === undefined) return { ...service, spec: kept };
+  if (isInDoubt && digest === undefined) return { ...service, spec: repinned };
   if (!isInDoubt || lookups.answer === 'take') return { ...service, spec };
   const other = `the registry's image, which may be older than ${what} that runs`;
   return { ...service, spec, obstacle: refuseOtherImage(service.key, other, 'Deploy with --build') };
@@ -92,10 +92,10 @@ export async function findStackBuild(
   spec: ServiceSpec,
   present: readonly ApiService[],
   listPushed: ListPushed,
-): Promise<{ readonly kept: ServiceSpec; readonly build: ClusterImageRow } | undefined> {
-  const kept = hasRegistryHost(withDefaultTag(imageIn(spec))) ? pinAsInStack(spec, present) : undefined;
-  const build = kept && (await listPushed()).find(({ digest }) => digest === digestIn(imageIn(kept)));
-  return kept && build && { kept, build };
+): Promise<{ readonly repinned: ServiceSpec; readonly build: ClusterImageRow } | undefined> {
+  const repinned = hasRegistryHost(withDefaultTag(imageIn(spec))) ? pinAsInStack(spec, present) : undefined;
+  const build = repinned && (await listPushed()).find(({ digest }) => digest === digestIn(imageIn(repinned)));
+  return repinned && build && { repinned, build };
 }
 
 /** Finds what the registry had at this stack's last build, also if that was rolled back. */

@@ -26,7 +26,7 @@ async function deployAndMove(db: object, pushed: readonly string[] = [], others 
   };
   const connect = (endpoint) => {
     const client = createClient(endpoint);
-    client.images.listKept = async () => pushed.map((letter) => ({ digest: makeDigest(letter), names: [] }));
+    client.images.listOnManagers = async () => pushed.map((letter) => ({ digest: makeDigest(letter), names: [] }));
     return client;
   };
   const run = (line: string, changes = {}, more = others) =>

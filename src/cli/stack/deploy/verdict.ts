@@ -118,9 +118,9 @@ function readState(deploy: ApiDeploy): DeployState {
  * have not gone back by themselves, since the file may be the one from before it.
  */
 function readRepeated(deploy: ApiDeploy, targets: readonly Target[]): DeployState {
-  const kept = new Set(
+  const counted = new Set(
     targets.flatMap(({ ref, before }) => (before?.UpdateStatus?.State?.startsWith('rollback') ? [] : ref)),
   );
-  const failures = new Map([...readState(deploy).failures].filter(([name]) => kept.has(name)));
+  const failures = new Map([...readState(deploy).failures].filter(([name]) => counted.has(name)));
   return { hasWorked: false, isOpen: false, isOvertaken: false, failures };
 }

@@ -75,8 +75,8 @@ export async function routeWorld(clock: Clock) {
       const cluster = view.cluster();
       assert(cluster !== undefined, 'no cluster');
       const spec = { ...cluster.spec, Labels: { ...cluster.spec.Labels, ...labels } };
-      const kept = { rotateWorkerToken: false, rotateManagerToken: false, rotateUnlockKey: false };
-      return control.call('cluster.update', { version: cluster.meta.version, spec, ...kept });
+      const unchanged = { rotateWorkerToken: false, rotateManagerToken: false, rotateUnlockKey: false };
+      return control.call('cluster.update', { version: cluster.meta.version, spec, ...unchanged });
     },
     served: (host: string) => routingOf(view).certificates.get(host),
     problem(name: string) {

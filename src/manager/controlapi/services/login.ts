@@ -13,7 +13,7 @@ export function givenAuth(header = ''): string | undefined {
   return parseRegistryAuth(header) === undefined ? undefined : header;
 }
 
-export function keptAuth(
+export function getCarriedAuth(
   service: Service,
   spec: ServiceSpec,
   from: RegistryAuthUpdate['registryAuthFrom'],

@@ -16,14 +16,14 @@ export type WriteKind = 'change' | 'return';
 /** Neither answer to a split is right for a database, so the refusal of its servers wins. */
 const findReplicasRefusal: FindRefusal = (write) => findSecondServerRefusal(write) ?? findSplitRefusal(write);
 
-const judges: Readonly<Record<WriteKind, readonly FindRefusal[]>> = {
+const checks: Readonly<Record<WriteKind, readonly FindRefusal[]>> = {
   change: [findRelativeDeviceRefusal, findKeptVolumeRefusal, findReplicasRefusal, findSharedStorageRefusal],
   return: [findSecondServerRefusal],
 };
 
 /** Lists all reasons to refuse the write, each with its way on. */
 export function listNewRisks(write: ServiceWrite, kind: WriteKind): readonly string[] {
-  return judges[kind].flatMap((judge) => judge(write) ?? []);
+  return checks[kind].flatMap((findRefusal) => findRefusal(write) ?? []);
 }
 
 /** Errors: `invalid`, with all refusals. */

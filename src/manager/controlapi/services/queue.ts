@@ -110,12 +110,12 @@ function amend(tx: Transaction, service: Service, next: NextSpec, { spec, record
   checkWaitingSize(spec, service.spec);
   const { limitedTo: _, ...rest } = next;
   const isSameImage = next.spec !== undefined && imageIn(next.spec) === imageIn(spec);
-  const { commit, registryAuth, ...kept } = next.records;
+  const { commit, registryAuth, ...unchanged } = next.records;
   const amended = {
     ...rest,
     spec,
     records: {
-      ...kept,
+      ...unchanged,
       ...defined({ registryAuth: records.registryAuth ?? registryAuth }),
       ...(isSameImage && defined({ commit })),
     },

@@ -25,7 +25,7 @@ import { isMigration } from '../../../releases/migration.ts';
 import { omitDueAddresses } from '../../../releases/rollback/hand-back.ts';
 import type { StackRecord } from '../../../releases/rollback/later-files.ts';
 import { findReturn } from '../../../releases/rollback/stack-return.ts';
-import { describeFailed, describeKept, findWayBack, type WayBack } from '../../../releases/rollback/way-back.ts';
+import { describeFailed, describeLaterFiles, findWayBack, type WayBack } from '../../../releases/rollback/way-back.ts';
 import { chooseRollbackOrder } from '../../../scheduler/index.ts';
 import type { Store, Transaction } from '../../store/port.ts';
 import { cancelJob, cancelMigrations } from '../../writes/cancellation.ts';
@@ -114,7 +114,7 @@ function rollBack(
     const own = [skip && `${spec.Name} ${describeSkip(skip)}`, warning].filter((text) => text !== undefined);
     // A stack's rollback needs no warning of kept files: its plan names them, also for services
     // that it leaves alone.
-    for (const text of [!isOfStack && describeKept(way), describeFailed(way)])
+    for (const text of [!isOfStack && describeLaterFiles(way), describeFailed(way)])
       if (text) own.push(`${spec.Name} ${text}`);
     if (!isOfStack) own.push(...warnOfExposures(store.view, tx, service.id));
     return {
@@ -226,10 +226,10 @@ function previousOf(tx: Transaction, service: Service): WayBack {
 function revisionOf(tx: Transaction, service: Service, number: number): ServiceSpec {
   const { Name, Mode } = service.spec;
   if (number === (service.revision ?? 1)) throw invalid(`service ${Name} is at revision ${number}`);
-  const kept = revisionsOf(tx, service.id);
-  const found = kept.find((revision) => revision.number === number);
+  const stored = revisionsOf(tx, service.id);
+  const found = stored.find((revision) => revision.number === number);
   if (found !== undefined) return { ...found.spec, Mode };
-  const numbers = kept.map((revision) => revision.number).join(', ');
-  const rest = kept.length === 0 ? 'there is no earlier one' : `kept are ${numbers}`;
+  const numbers = stored.map((revision) => revision.number).join(', ');
+  const rest = stored.length === 0 ? 'there is no earlier one' : `kept are ${numbers}`;
   throw new ClusterError('not_found', `service ${Name} has no revision ${number}: ${rest}`);
 }

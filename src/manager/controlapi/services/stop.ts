@@ -85,7 +85,7 @@ function stopAtOldRelease(
   const { number: to } = revision;
   const served = withPresentAddresses(tx, service, { task, revision });
   const way = findWayBack(tx, service, { spec: served, number: to }, tx.now);
-  const spec = withVersions(served, way.kept);
+  const spec = withVersions(served, way.laterFiles);
   const draft = rolledBack(service, { spec, to, message: '', startedAt: tx.now, by: 'failure' }, tx.now);
   try {
     writeService(tx, service, stopped({ ...recorded(draft, service, defined({ by }), tx.now), meta: service.meta }));

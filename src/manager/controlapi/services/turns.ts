@@ -83,8 +83,8 @@ export function createTurnsLoop(options: TurnsOptions): LeaderLoop {
 }
 
 /** Whether the service has its stack's history, in which the present deploy has failed. */
-function hasFailedDeploy(keeper: Service | undefined): boolean {
-  const history = keeper?.stackHistory;
+function hasFailedDeploy(holder: Service | undefined): boolean {
+  const history = holder?.stackHistory;
   return history !== undefined && findDeploy(history, history.present)?.outcome?.state === 'failed';
 }
 

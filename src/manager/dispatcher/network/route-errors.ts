@@ -81,11 +81,11 @@ function record(tx: Transaction, failing: readonly RouteTally[]): void {
     return service !== undefined && routesOf(service.spec).some((route) => routeAddress(route) === address);
   };
   const present = new Map(failing.filter(exists).map((tally) => [getTallyKey(tally), tally]));
-  const kept = before.filter((route) => present.has(getTallyKey(route)));
-  for (const route of kept) present.delete(getTallyKey(route));
+  const remaining = before.filter((route) => present.has(getTallyKey(route)));
+  for (const route of remaining) present.delete(getTallyKey(route));
   const added = [...present.values()]
-    .slice(0, failingRoutesMax - kept.length)
+    .slice(0, failingRoutesMax - remaining.length)
     .map(({ serviceId, address }) => ({ serviceId, address, since: tx.now }));
-  if (added.length > 0 || kept.length < before.length)
-    tx.update('cluster', { ...rest, ...nonEmpty({ failingRoutes: [...kept, ...added] }) });
+  if (added.length > 0 || remaining.length < before.length)
+    tx.update('cluster', { ...rest, ...nonEmpty({ failingRoutes: [...remaining, ...added] }) });
 }

@@ -33,7 +33,7 @@ export interface OldService extends Service {
 }
 
 /** The code of one dependant of a cancelled migration. */
-interface KeptCode {
+interface AllowedCode {
   readonly Service: string;
   readonly Image: string;
   /** The release that was rolled back had given the dependant another image. */
@@ -44,7 +44,7 @@ interface KeptCode {
 
 interface OldCancellation extends Cancellation {
   /** The code that may run without the migration. */
-  readonly Kept?: readonly KeptCode[];
+  readonly Kept?: readonly AllowedCode[];
 }
 
 /** Returns the service's hold, which lasts until its code's update or first task begins. */

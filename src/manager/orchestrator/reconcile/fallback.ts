@@ -19,19 +19,19 @@ import { awaitsUpdateLoop } from './handover.ts';
 import { assignRoles } from './pair.ts';
 
 /**
- * Returns the task whose spec the slot goes on with once its update has paused. `kept`: the slot's
+ * Returns the task whose spec the slot goes on with once its update has paused. `inSlot`: the slot's
  * tasks, oldest first.
  */
-export function findFallback(kept: readonly Task[], context: SlotContext): Task | undefined {
+export function findFallback(inSlot: readonly Task[], context: SlotContext): Task | undefined {
   const { service, view } = context;
-  const rejected = kept.at(-1);
+  const rejected = inSlot.at(-1);
   if (rejected?.specVersion !== service.specVersion) return undefined;
   if (service.updateStatus?.state !== 'paused' && !mayPauseUpdate(rejected, context)) return undefined;
   if (rejected.status.state !== TaskState.rejected || !endedByItself(rejected)) return undefined;
-  const lastStarted = findLastRelease(kept, service);
+  const lastStarted = findLastRelease(inSlot, service);
   if (lastStarted === undefined || !(endedByItself(lastStarted) ? shouldRestart(lastStarted) : mayMove(lastStarted)))
     return undefined;
-  const { old, fresh, standby } = assignRoles(kept, context);
+  const { old, fresh, standby } = assignRoles(inSlot, context);
   // If other tasks have the roles, go back only if the task that ran last is the old or the standby
   // task. After two withdrawn releases, that task is still the one that both were to replace.
   if ((fresh ?? old) !== undefined && fresh !== rejected && ![old, standby].includes(lastStarted)) return undefined;
@@ -45,8 +45,8 @@ function mayPauseUpdate(task: Task, context: SlotContext): boolean {
 }
 
 /** Returns the last task that ran in the slot, if its release is an earlier one that may return. */
-export function findLastRelease(kept: readonly Task[], service: Service): Task | undefined {
-  const lastStarted = kept.findLast(({ runningSince }) => runningSince !== undefined);
+export function findLastRelease(inSlot: readonly Task[], service: Service): Task | undefined {
+  const lastStarted = inSlot.findLast(({ runningSince }) => runningSince !== undefined);
   return lastStarted === undefined || lastStarted.isSuperseded === true || isSettled(lastStarted, service)
     ? undefined
     : lastStarted;

@@ -49,14 +49,14 @@ export function moveDeadline(begunAt: number, { spec }: Service): number {
 
 /**
  * Decides the next step of a handover from an old task to a new one, and stops the slot's other
- * tasks. `kept`: the tasks that belong to the slot, oldest first. Undefined: no handover is under
+ * tasks. `inSlot`: the tasks that belong to the slot, oldest first. Undefined: no handover is under
  * way.
  */
-export function decideHandover(kept: readonly Task[], roles: Roles, context: SlotContext): SlotDecision | undefined {
+export function decideHandover(inSlot: readonly Task[], roles: Roles, context: SlotContext): SlotDecision | undefined {
   const { old, fresh, standby, isHandover } = roles;
   if (!isHandover || old === undefined || fresh === undefined) return undefined;
   const pair = { old, fresh };
-  const others = kept.filter((task) => isWanted(task) && ![old, fresh, standby].includes(task));
+  const others = inSlot.filter((task) => isWanted(task) && ![old, fresh, standby].includes(task));
   const { actions, ...waits } = decideBoth(pair, context);
   return { actions: [...others.map((task) => stop(task, context)), ...recordPair(pair), ...actions], ...waits };
 }

@@ -9,7 +9,7 @@ import { assert } from '../../../lib/assert.ts';
 import type { Task } from '../../../model/objects.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import { slotOutcome } from '../../../tasks/outcome.ts';
-import { isKept } from '../../../tasks/task.ts';
+import { isInSlot } from '../../../tasks/task.ts';
 import type { Intent } from './slot.ts';
 
 export interface JobSlot {
@@ -27,10 +27,10 @@ export interface JobSlot {
  * it. `tasks`: all tasks of the slot, oldest first.
  */
 export function jobSlotOf(tasks: readonly Task[], iteration: number | undefined): JobSlot {
-  const kept = tasks.filter(isKept);
-  const current = kept.filter((task) => task.jobIteration === iteration);
+  const inSlot = tasks.filter(isInSlot);
+  const current = inSlot.filter((task) => task.jobIteration === iteration);
   // Tasks of an earlier execution have to be removed, which a decision with any intent does.
-  const hasOutdated = current.length < kept.length;
+  const hasOutdated = current.length < inSlot.length;
   if (current.length === 0) return { state: 'free', intent: hasOutdated ? 'pause' : undefined };
   const isDone = current.some((task) => task.status.state === TaskState.complete);
   const isSettled = isDone && current.length === 1 && !hasOutdated;

@@ -10,7 +10,7 @@ import { rank } from '../../../scheduler/rank.ts';
 import { hasNeighbours, mayFollow } from '../../../tasks/neighbours.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { isGlobal, slotOf, slotsOf } from '../../../tasks/slot.ts';
-import { isKept } from '../../../tasks/task.ts';
+import { isInSlot } from '../../../tasks/task.ts';
 import type { Intent } from './slot.ts';
 
 /** Slots without an entry need no action. */
@@ -34,14 +34,14 @@ export function intentAt(service: Service, slot: Slot, node: Node | undefined, v
  */
 function decideReplicated(service: Service, tasks: Iterable<Task>, view: ClusterView): Intents {
   const replicas = replicasOf(service.spec);
-  const { kept, surplus } = rank(
+  const { staying, surplus } = rank(
     slotsOf(tasks, (id) => view.get('node', id)),
     service.spec,
     view,
   );
   const intents = new Map<Slot, Intent>(surplus.map(({ slot }) => [slot, 'remove']));
-  for (const { slot } of kept) intents.set(slot, 'keep');
-  for (let slot = 1, count = kept.length; count < replicas; slot++) {
+  for (const { slot } of staying) intents.set(slot, 'keep');
+  for (let slot = 1, count = staying.length; count < replicas; slot++) {
     if (intents.has(slot)) continue;
     intents.set(slot, 'keep');
     count += 1;
@@ -54,7 +54,7 @@ function decideGlobal(service: Service, tasks: Iterable<Task>, view: ClusterView
   const intents = new Map<Slot, Intent>();
   for (const task of tasks) {
     const slot = slotOf(task);
-    if (isKept(task) && !intents.has(slot))
+    if (isInSlot(task) && !intents.has(slot))
       intents.set(slot, globalIntent(service, view.get('node', String(slot)), view));
   }
   for (const node of view.list('node')) {

@@ -33,9 +33,9 @@ function standIn({ updateBegunAt: _, moveBegunAt: __, ...creation }: Creation, f
 }
 
 /** Removes the stand-ins after a takeover, because a slot's newest task decides what follows it. */
-export function removeStandIns(kept: readonly Task[], winner: Task): readonly Action[] {
-  return kept
-    .slice(kept.indexOf(winner) + 1)
+export function removeStandIns(inSlot: readonly Task[], winner: Task): readonly Action[] {
+  return inSlot
+    .slice(inSlot.indexOf(winner) + 1)
     .filter((task) => task.isStandIn === true && !isWanted(task) && task.specVersion < winner.specVersion)
     .map((task) => desire(task, TaskState.remove));
 }

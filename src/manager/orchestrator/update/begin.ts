@@ -25,31 +25,31 @@ export interface BeginContext {
 
 /**
  * Returns the actions that begin the update of a slot, or none if a task has the new spec already.
- * `kept`: the tasks that belong to the slot, oldest first.
+ * `inSlot`: the tasks that belong to the slot, oldest first.
  */
-export function decideBegin(kept: readonly Task[], context: BeginContext): readonly Action[] {
+export function decideBegin(inSlot: readonly Task[], context: BeginContext): readonly Action[] {
   const { now, order } = context;
   // The slot has no tasks, because the same change has scaled it away.
-  if (kept.length === 0) return [];
-  const roles = assignRoles(kept, { ...context, isOutdated: (task) => !isCurrent(task, context) });
+  if (inSlot.length === 0) return [];
+  const roles = assignRoles(inSlot, { ...context, isOutdated: (task) => !isCurrent(task, context) });
   if ([roles.fresh, roles.old].some((task) => task !== undefined && isCurrent(task, context))) return [];
   const mayRun = (task: Task) => mayRunOn(task, context.nodeOf(task.nodeId));
   const isThere = (task: Task) => task.status.state === TaskState.running && mayRun(task);
   // Only start-first lets the old release come back beside the new one.
-  const candidates = kept
+  const candidates = inSlot
     .filter((task) => [roles.old, roles.fresh, roles.standby].includes(task) && !isCurrent(task, context))
     .filter((task) => isThere(task) || (order === 'start-first' && (isServing(task) || task.isStandIn === true)));
   const old = pickNearest(candidates, context);
   const standsBy = (task: Task) => task === roles.standby && (order === 'start-first' || isCurrent(task, context));
-  const stops = kept
+  const stops = inSlot
     .filter((task) => isWanted(task) && task !== old && !standsBy(task))
     .map((task) => stop(task, context));
-  const awaitedPorts = listPortsToAwait(kept, context.service, context.view);
+  const awaitedPorts = listPortsToAwait(inSlot, context.service, context.view);
   const creation = { kind: 'create', restarts: [], updateBegunAt: now, ...nonEmpty({ awaitedPorts }) } as const;
   if (old !== undefined) return [...stops, beside(old, order, creation)];
   // No wanted task is running, so the new task waits only for tasks that are still stopping. It
   // takes the room of a task that has started, since a task that is only prepared is gone at once.
-  const last = kept.filter(hasContainer).findLast(mayRun) ?? kept.findLast(mayRun);
+  const last = inSlot.filter(hasContainer).findLast(mayRun) ?? inSlot.findLast(mayRun);
   if (last === undefined) return [...stops, { ...creation, desired: TaskState.running }];
   return [...stops, { ...creation, desired: TaskState.ready, notBefore: now, replaces: last.id }];
 }

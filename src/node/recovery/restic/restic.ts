@@ -164,9 +164,9 @@ export class Restic implements Repository {
     // The listing has just read the cache, and a refusal to delete is no reason to empty it.
     await textOf(this.#runCached({ ...call, onComplaint: (text) => (why = text) }, { keepsCache: true }));
     const left = new Set(await this.ids(signal));
-    const kept = ids.filter((id) => left.has(id)).length;
-    if (kept > 0)
-      throw new ClusterError('failed_precondition', `restic has not removed ${plural(kept, 'snapshot')}: ${why}`);
+    const stayed = ids.filter((id) => left.has(id)).length;
+    if (stayed > 0)
+      throw new ClusterError('failed_precondition', `restic has not removed ${plural(stayed, 'snapshot')}: ${why}`);
   }
 
   #readFlags(): readonly string[] {

@@ -83,7 +83,7 @@ interface Pull {
 const cachedMax = 256;
 const resolveTimeoutMs = 10_000;
 /** How long the data of a failed pull is kept, so that the next try can continue with it. */
-const unfinishedKeptMs = 5 * 60_000;
+const unfinishedRetentionMs = 5 * 60_000;
 
 export class ImageStore {
   readonly #options: ImageStoreOptions;
@@ -283,7 +283,7 @@ export class ImageStore {
   ): Promise<LocalImage> {
     signal.throwIfAborted();
     this.#options.log.info('pulling image', { image: familiarName(reference), digest });
-    return withLease({ ...this.#options, lingerMs: unfinishedKeptMs }, async (lease) => {
+    return withLease({ ...this.#options, lingerMs: unfinishedRetentionMs }, async (lease) => {
       const parts = { ...this.#options, content: this.#content, layers: this.#layers };
       try {
         const image = await aboveReserve(parts, (full) =>

@@ -30,7 +30,8 @@ export function resolveCapabilities(
   const added = add.map(capability);
   const dropped = drop.map(capability);
   const base = added.includes('ALL') ? known : defaultCapabilities;
-  const kept = dropped.includes('ALL') && !added.includes('ALL') ? [] : base.filter((name) => !dropped.includes(name));
-  const extra = added.filter((name) => name !== 'ALL' && !kept.includes(name));
-  return [...kept, ...new Set(extra)];
+  const remaining =
+    dropped.includes('ALL') && !added.includes('ALL') ? [] : base.filter((name) => !dropped.includes(name));
+  const extra = added.filter((name) => name !== 'ALL' && !remaining.includes(name));
+  return [...remaining, ...new Set(extra)];
 }

@@ -39,8 +39,8 @@ export function chooseRemovals(
   const young = files.filter(({ addedAt, writtenAt }) => Math.max(addedAt, writtenAt) > keepsAfter);
   const few = trim(young, pastFilesMax, () => 1);
   const weigh = ({ bytes }: PastFile): number => Math.ceil(bytes / blockBytes) * blockBytes;
-  const kept = new Set(trim(few, budgetBytes, weigh, requestGroups.ordinary));
-  return files.filter((file) => !kept.has(file));
+  const retained = new Set(trim(few, budgetBytes, weigh, requestGroups.ordinary));
+  return files.filter((file) => !retained.has(file));
 }
 
 /** Leaves out the oldest files of `first`, and then of the heaviest group, until the rest fits. */

@@ -26,7 +26,7 @@ interface Found {
 export class DroppedTasks implements PastLogs {
   readonly #folder: PastFolder;
   readonly #listPresent: () => readonly PresentTask[];
-  #kept = (): void => {};
+  #dropped = (): void => {};
 
   constructor(folder: PastFolder, listPresent: () => readonly PresentTask[]) {
     this.#folder = folder;
@@ -40,11 +40,11 @@ export class DroppedTasks implements PastLogs {
       const file = await stat(files.getPath(back)).catch(() => undefined);
       if (file !== undefined) await this.#folder.adopt(files.getPath(back), `${prefix}.${back}`);
     }
-    this.#kept();
+    this.#dropped();
   }
 
-  onKept(handle: () => void): void {
-    this.#kept = handle;
+  onDropped(handle: () => void): void {
+    this.#dropped = handle;
   }
 
   listServices(): readonly string[] {
@@ -78,17 +78,19 @@ export class DroppedTasks implements PastLogs {
   #findDropped({ serviceId, listedIds }: PastRead, since: number): readonly Found[] {
     if (serviceId === undefined) return [];
     const names = this.#folder.list(serviceId).flatMap(({ name, addedAt }) => (addedAt < since ? [] : name));
-    const kept = [...Map.groupBy(names, (name) => name.slice(0, name.lastIndexOf('.')))].map(([prefix, own]): Found => {
-      const [, , taskId = '', slot] = prefix.split('.');
-      const filesMax = 1 + Math.max(...own.map((name) => Number(/\.(\d{1,4})$/.exec(name)?.[1] ?? 0)));
-      const getPath = (back: number): string => this.#folder.getPath(`${prefix}.${back}`);
-      return { taskId, slot: Number(slot) || 0, files: { generation: 0, filesMax, getPath } };
-    });
+    const retained = [...Map.groupBy(names, (name) => name.slice(0, name.lastIndexOf('.')))].map(
+      ([prefix, own]): Found => {
+        const [, , taskId = '', slot] = prefix.split('.');
+        const filesMax = 1 + Math.max(...own.map((name) => Number(/\.(\d{1,4})$/.exec(name)?.[1] ?? 0)));
+        const getPath = (back: number): string => this.#folder.getPath(`${prefix}.${back}`);
+        return { taskId, slot: Number(slot) || 0, files: { generation: 0, filesMax, getPath } };
+      },
+    );
     // Tasks that are still here count too, because the managers drop a task before its node has
     // removed it.
     const leaving = this.#listPresent().filter(
       ({ task, log }) => task.serviceId === serviceId && log.ended && !listedIds.includes(task.id),
     );
-    return [...leaving.map(({ task, log }) => ({ taskId: task.id, slot: task.slot, files: log.files })), ...kept];
+    return [...leaving.map(({ task, log }) => ({ taskId: task.id, slot: task.slot, files: log.files })), ...retained];
   }
 }

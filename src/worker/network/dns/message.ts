@@ -202,9 +202,9 @@ export function withLength(message: Buffer): Buffer {
 
 function headerOf(id: number, queryFlags: number, flags: number): Buffer {
   const header = Buffer.alloc(headerBytes);
-  const kept = queryFlags & (0x7800 | flag.recursionWanted | checkingDisabled);
+  const retained = queryFlags & (0x7800 | flag.recursionWanted | checkingDisabled);
   header.writeUInt16BE(id, 0);
-  header.writeUInt16BE(flag.response | flag.recursion | kept | flags, 2);
+  header.writeUInt16BE(flag.response | flag.recursion | retained | flags, 2);
   return header;
 }
 

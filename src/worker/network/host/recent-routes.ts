@@ -5,7 +5,7 @@
 import type { Cancel, Clock } from '../../../lib/clock.ts';
 
 /** As long as the stop of a task waits for a busy node to withdraw its routes. */
-const keptMs = 10_000;
+const retentionMs = 10_000;
 
 export class RecentRoutes {
   readonly #clock: Clock;
@@ -32,7 +32,7 @@ export class RecentRoutes {
         this.#onForgotten();
       };
       this.#former.get(target)?.();
-      this.#former.set(target, this.#clock.timer(keptMs, forget));
+      this.#former.set(target, this.#clock.timer(retentionMs, forget));
     }
     this.#present = targets;
   }

@@ -69,7 +69,7 @@ export async function syncCertificates(
 ): Promise<ReadonlyMap<string, string>> {
   const served = await servedCertificates(socket);
   const refused = new Map<string, string>();
-  const kept = new Set(wanted.map(({ path }) => path));
+  const retained = new Set(wanted.map(({ path }) => path));
   // Discard the certificates that are stored but not served. A daemon that was killed may have left
   // a transaction open, which blocks all others.
   const stored = (await socket.list('show ssl cert')).map(([path = '']) => path.replace(/^\*/, ''));
@@ -80,7 +80,7 @@ export async function syncCertificates(
     refused.set(certificate.host, reason.replaceAll(certificate.path, certificate.host).replaceAll(/\s+/g, ' '));
     await socket.tell(discard(certificate.path));
   }
-  const old = [...served].filter(([path, host]) => !kept.has(path) && !refused.has(host));
+  const old = [...served].filter(([path, host]) => !retained.has(path) && !refused.has(host));
   const list = pathsIn(socket.dir).certificates;
   await socket.tell(old.flatMap(([path]) => [`del ssl crt-list ${list} ${path}`, `del ssl cert ${path}`]));
   return refused;

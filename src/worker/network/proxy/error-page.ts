@@ -12,8 +12,8 @@ const lineBreak = /\r\n?|\n/g;
  */
 export function encodeErrorPage(page: string): string {
   const html = Buffer.from(page, 'base64').toString('latin1');
-  const kept = html.replace(/(<(script|pre|textarea)\b[^<>]*>)(.*?)(?=<\/\2|$)/gis, keepBreaks);
-  const fitting = kept.length > encodedBytesMax ? html : kept;
+  const retained = html.replace(/(<(script|pre|textarea)\b[^<>]*>)(.*?)(?=<\/\2|$)/gis, keepBreaks);
+  const fitting = retained.length > encodedBytesMax ? html : retained;
   return Buffer.from(fitting.replace(lineBreak, ' '), 'latin1').toString('base64');
 }
 

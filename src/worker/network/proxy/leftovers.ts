@@ -6,7 +6,7 @@ import type { Clock } from '../../../lib/clock.ts';
 import type { NetworkState } from '../../../model/networks/network.ts';
 import { leftoversOf, type Observed, type Plan } from './plan.ts';
 
-const keptMs = 10_000;
+const retentionMs = 10_000;
 
 export class Leftovers {
   readonly #clock: Clock;
@@ -54,7 +54,7 @@ export class Leftovers {
 
   /** Starts the time of the new leftovers. Call it once HAProxy has all rows of the plan. */
   endSync(): void {
-    const end = this.#clock.monotonic() + keptMs;
+    const end = this.#clock.monotonic() + retentionMs;
     this.#ends = new Map([...this.#ends].map(([name, earlier]) => [name, earlier ?? end]));
   }
 

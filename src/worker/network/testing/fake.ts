@@ -15,7 +15,7 @@ import type { NetworkDriver, Sandbox, SandboxRequest } from '../network-driver.t
 import { readRequest } from '../readers.ts';
 import { nextAddress } from '../sandboxes.ts';
 
-interface Kept {
+interface Lasting {
   readonly sandboxes: Map<string, Sandbox>;
   /** Ports by task: what it asked for, and what it has. */
   readonly wanted: Map<string, readonly HostPort[]>;
@@ -26,14 +26,14 @@ interface Kept {
 }
 
 export class FakeNetworkDriver implements NetworkDriver {
-  readonly #kept: Kept;
+  readonly #lasting: Lasting;
   readonly #handlers = new Listeners<[problems: readonly NetworkProblem[]]>();
   #problems: readonly NetworkProblem[] = [];
   #inPlace: NetworkState | undefined;
   #fails = false;
 
   constructor(
-    kept: Kept = {
+    lasting: Lasting = {
       sandboxes: new Map(),
       wanted: new Map(),
       ports: new Map(),
@@ -42,16 +42,16 @@ export class FakeNetworkDriver implements NetworkDriver {
       lastPort: 32_768,
     },
   ) {
-    this.#kept = kept;
+    this.#lasting = lasting;
   }
 
   /** Returns the driver of the next daemon on the same host. */
   reopen(): FakeNetworkDriver {
-    return new FakeNetworkDriver(this.#kept);
+    return new FakeNetworkDriver(this.#lasting);
   }
 
   get state(): NetworkState {
-    return this.#kept.known.current;
+    return this.#lasting.known.current;
   }
 
   setProblems(problems: readonly NetworkProblem[]): void {
@@ -62,8 +62,8 @@ export class FakeNetworkDriver implements NetworkDriver {
   /** While `fails` is set, no state is applied. Clearing it applies the latest state. */
   setFailing(fails: boolean): void {
     this.#fails = fails;
-    if (fails || this.#inPlace === this.#kept.known.current) return;
-    this.#inPlace = this.#kept.known.current;
+    if (fails || this.#inPlace === this.#lasting.known.current) return;
+    this.#inPlace = this.#lasting.known.current;
     this.#handlers.emit(this.#problems);
   }
 
@@ -71,20 +71,20 @@ export class FakeNetworkDriver implements NetworkDriver {
 
   async attach(asked: SandboxRequest, signal: AbortSignal): Promise<Sandbox> {
     const request = readRequest(asked);
-    if (request.mode === 'own') await this.#kept.known.selfFor(request, signal);
-    const known = this.#kept.sandboxes.get(request.taskId);
+    if (request.mode === 'own') await this.#lasting.known.selfFor(request, signal);
+    const known = this.#lasting.sandboxes.get(request.taskId);
     if (known !== undefined) return known;
     if (request.mode !== 'own') return this.#keep(request, undefined);
-    const subnet = this.#kept.known.current.self?.gatewaySubnet ?? '';
-    const taken = new Set([...this.#kept.sandboxes.values()].flatMap(({ gateway }) => gateway ?? []));
-    const gateway = nextAddress(subnet, taken, this.#kept.lastGateway);
+    const subnet = this.#lasting.known.current.self?.gatewaySubnet ?? '';
+    const taken = new Set([...this.#lasting.sandboxes.values()].flatMap(({ gateway }) => gateway ?? []));
+    const gateway = nextAddress(subnet, taken, this.#lasting.lastGateway);
     if (gateway === undefined) throw new ClusterError('exhausted', `no address left in ${subnet}`);
-    this.#kept.lastGateway = gateway;
+    this.#lasting.lastGateway = gateway;
     return this.#keep(request, gateway);
   }
 
   async publish(taskId: string): Promise<readonly PortConfig[]> {
-    const { ports: known, sandboxes, wanted } = this.#kept;
+    const { ports: known, sandboxes, wanted } = this.#lasting;
     if (!sandboxes.has(taskId)) throw new ClusterError('failed_precondition', `task ${taskId} has no network here`);
     const before = known.get(taskId);
     if (before !== undefined) return before;
@@ -102,18 +102,18 @@ export class FakeNetworkDriver implements NetworkDriver {
   }
 
   async detach(taskId: string): Promise<void> {
-    this.#kept.known.cancel(taskId, new ClusterError('cancelled', `task ${taskId} is removed`));
-    this.#kept.ports.delete(taskId);
-    this.#kept.wanted.delete(taskId);
-    this.#kept.sandboxes.delete(taskId);
+    this.#lasting.known.cancel(taskId, new ClusterError('cancelled', `task ${taskId} is removed`));
+    this.#lasting.ports.delete(taskId);
+    this.#lasting.wanted.delete(taskId);
+    this.#lasting.sandboxes.delete(taskId);
   }
 
   async list(): Promise<readonly string[]> {
-    return [...this.#kept.sandboxes.keys()];
+    return [...this.#lasting.sandboxes.keys()];
   }
 
   async apply(state: NetworkState): Promise<readonly NetworkProblem[]> {
-    this.#kept.known.set(state);
+    this.#lasting.known.set(state);
     if (!this.#fails) this.#inPlace = state;
     return this.#problems;
   }
@@ -127,20 +127,20 @@ export class FakeNetworkDriver implements NetworkDriver {
   }
 
   async close(): Promise<void> {
-    this.#kept.known.cancelAll(new ClusterError('cancelled', 'the network driver stops'));
+    this.#lasting.known.cancelAll(new ClusterError('cancelled', 'the network driver stops'));
   }
 
   async destroy(): Promise<void> {
-    this.#kept.sandboxes.clear();
-    this.#kept.wanted.clear();
-    this.#kept.ports.clear();
-    this.#kept.known.set(emptyNetworkState);
+    this.#lasting.sandboxes.clear();
+    this.#lasting.wanted.clear();
+    this.#lasting.ports.clear();
+    this.#lasting.known.set(emptyNetworkState);
     this.#inPlace = undefined;
-    this.#kept.lastGateway = undefined;
+    this.#lasting.lastGateway = undefined;
   }
 
   #keep({ taskId, mode, hostPorts }: SandboxRequest, gateway: string | undefined): Sandbox {
-    this.#kept.wanted.set(taskId, mode === 'own' ? hostPorts : []);
+    this.#lasting.wanted.set(taskId, mode === 'own' ? hostPorts : []);
     const sandbox: Sandbox = {
       taskId,
       netnsPath: mode === 'host' ? '' : `/run/netns/fake-${taskId}`,
@@ -149,19 +149,19 @@ export class FakeNetworkDriver implements NetworkDriver {
       resolvConfPath: `/fake/${taskId}/resolv.conf`,
       hostnamePath: `/fake/${taskId}/hostname`,
     };
-    this.#kept.sandboxes.set(taskId, sandbox);
+    this.#lasting.sandboxes.set(taskId, sandbox);
     return sandbox;
   }
 
   /** Returns the next port of the ephemeral range. */
   #freePort(): number {
-    this.#kept.lastPort += 1;
-    return this.#kept.lastPort;
+    this.#lasting.lastPort += 1;
+    return this.#lasting.lastPort;
   }
 
   #checkPort(port: number, protocol: string): void {
     if (port === 0) return;
-    for (const [taskId, ports] of this.#kept.ports) {
+    for (const [taskId, ports] of this.#lasting.ports) {
       const clash = ports.some((own) => own.PublishedPort === port && own.Protocol === protocol);
       if (!clash) continue;
       const text = `Bind for 0.0.0.0:${port}/${protocol} failed: port is already allocated (task ${taskId})`;

@@ -11,7 +11,7 @@ import type { ClusterView } from '../../model/view.ts';
 import { listAbsentDependencies } from '../../releases/absent-dependency.ts';
 import { startsAfresh } from '../../tasks/outcome.ts';
 import { keepsCrashing, mayMove, shouldRestart } from '../../tasks/restarts.ts';
-import { endedByItself, isKept, isOnNode, isWanted, waitOf } from '../../tasks/task.ts';
+import { endedByItself, isInSlot, isOnNode, isWanted, waitOf } from '../../tasks/task.ts';
 import { hostPortNames } from '../node-info.ts';
 import { findBond } from './only-node.ts';
 
@@ -31,7 +31,7 @@ export function listOngoingTasks(tasks: readonly Task[], service: Service): read
   const last = tasks.at(-1);
   if (wanted.length > 0 || last?.leave?.reason !== 'volume' || service.spec.Mode.Replicated === undefined)
     return wanted;
-  return isKept(last) && !startsAfresh(last, service.startVersion) ? [last] : [];
+  return isInSlot(last) && !startsAfresh(last, service.startVersion) ? [last] : [];
 }
 
 /**
