@@ -61,7 +61,7 @@ const specDefaults: Readonly<Record<string, Defaults>> = {
     ...byFlag('update', defaultUpdateConfig),
     ...byFlag('rollback', defaultUpdateConfig),
     '--update-order': `${defaultUpdateConfig.Order}, or [start-first for a site](tasks.md#the-order-of-an-update)`,
-    '--rollback-order': `${defaultUpdateConfig.Order}, or [as in the updates](tasks.md#rollbacks)`,
+    '--rollback-order': `${defaultUpdateConfig.Order}, or [as in the updates](deploys.md#rolling-back-a-service)`,
     ...byFlag('restart', defaultRestartPolicy),
     ...byFlag('health', defaultHealthcheck),
     '--stop-grace-period': defaultStopGrace,
