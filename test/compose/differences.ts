@@ -1,6 +1,6 @@
 /**
- * Where the product reads a project otherwise than Compose. docs/reference/compose.md has the same
- * rows. Each entry accepts no more than its row says.
+ * Where the product reads a project otherwise than Compose. docs/reference/compose.md and
+ * design/differences.md have the same rows. Each entry accepts no more than its row says.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Project } from './generate.ts';

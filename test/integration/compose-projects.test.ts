@@ -30,7 +30,8 @@ const seeds = new Set([
 ]);
 
 test('the reference has a row for each listed difference, with its reason, and no other', () => {
-  const page = readFileSync(new URL('../../docs/reference/compose.md', import.meta.url), 'utf8');
+  const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
+  const page = read('docs/reference/compose.md') + read('design/differences.md').split('\n## From Compose\n')[1];
   const rows = page.split('\n').filter((line) => line.startsWith('| ') && !/^\| (---|The files have)/.test(line));
   const cells = rows.map((row) => row.split('|').map((cell) => cell.trim()));
   expect(cells.map((row) => [row[1], row.at(-2)])).toEqual(differences.map(({ subject, reason }) => [subject, reason]));
