@@ -15,11 +15,7 @@ export function memoJson<O extends object, R extends readonly unknown[]>(
 ): (object: O, ...rest: R) => string {
   const known = new WeakMap<O, string>();
   return (object, ...rest) => {
-    const cached = known.get(object);
-    if (cached !== undefined) return cached;
-    const json = JSON.stringify(convert(object, ...rest));
-    known.set(object, json);
-    return json;
+    return known.getOrInsertComputed(object, () => JSON.stringify(convert(object, ...rest)));
   };
 }
 

@@ -28,9 +28,7 @@ export function hideServiceValues(spec: ServiceSpec, mask?: Mask): ServiceSpec {
 const hiddenTasks = new WeakMap<Task, Task>();
 
 export function hideTaskValues(task: Task): Task {
-  const hidden = hiddenTasks.get(task) ?? { ...task, spec: hideInTemplate(task.spec) };
-  hiddenTasks.set(task, hidden);
-  return hidden;
+  return hiddenTasks.getOrInsertComputed(task, () => ({ ...task, spec: hideInTemplate(task.spec) }));
 }
 
 /**
@@ -40,8 +38,7 @@ export function hideTaskValues(task: Task): Task {
 export function createNumberingMask(): Mask {
   const seen = new Map<string, string[]>();
   return (name, entry) => {
-    const entries = seen.get(name) ?? [];
-    seen.set(name, entries);
+    const entries = seen.getOrInsert(name, []);
     const number = entries.indexOf(entry) + 1 || entries.push(entry);
     return number === 1 ? hiddenValue : `${hiddenValue} ${number}`;
   };

@@ -42,9 +42,7 @@ export class Cables {
   routeOf(from: string): Route {
     return (addr) => {
       const key = `${from} ${addr}`;
-      const target = this.#targets.get(key) ?? `unix:${this.#serve(from, addr)}`;
-      this.#targets.set(key, target);
-      return target;
+      return this.#targets.getOrInsertComputed(key, () => `unix:${this.#serve(from, addr)}`);
     };
   }
 

@@ -59,7 +59,7 @@ export function pulledImages(view: ClusterView): ReadonlyMap<string, ServiceSpec
 export function usersByReference(view: ClusterView): ReadonlyMap<string, ReadonlySet<string>> {
   const users = new Map<string, Set<string>>();
   const add = ({ ContainerSpec: { Image: image } }: TaskSpec, name: string) =>
-    users.set(image, (users.get(image) ?? new Set<string>()).add(name));
+    users.getOrInsertComputed(image, () => new Set()).add(name);
   for (const service of view.list('service'))
     for (const { TaskTemplate, Name } of [...listUsedSpecs(service), service.previousSpec ?? service.spec])
       add(TaskTemplate, Name);

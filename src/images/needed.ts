@@ -23,7 +23,7 @@ export function neededImages(view: Pick<ClusterView, 'list'>): ReadonlyMap<strin
   for (const { spec, previousSpec = spec } of view.list('service')) {
     for (const { TaskTemplate } of new Set([spec, previousSpec])) {
       const name = imageNameOf(TaskTemplate);
-      needed.set(name, (needed.get(name) ?? new Set<string>()).add(spec.Name));
+      needed.getOrInsertComputed(name, () => new Set()).add(spec.Name);
     }
   }
   return needed;

@@ -71,7 +71,7 @@ function isLost(path: Path, [from, to]: Pair): boolean {
 /** Groups the pairs by their first node. */
 function byFirst(pairs: readonly Pair[]): readonly (readonly [Probed, readonly Probed[]])[] {
   const groups = new Map<Probed, Set<Probed>>();
-  for (const [first, second] of pairs) groups.set(first, (groups.get(first) ?? new Set()).add(second));
+  for (const [first, second] of pairs) groups.getOrInsertComputed(first, () => new Set()).add(second);
   return [...groups].map(([first, others]) => [first, [...others]]);
 }
 

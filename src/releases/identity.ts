@@ -11,9 +11,7 @@ const known = new WeakMap<TaskSpec, string>();
  * result. It is short, because all nodes get it, and variables may hold passwords.
  */
 export function identifyRelease(spec: TaskSpec): string {
-  const release = known.get(spec) ?? (hashOf(describeContent(omitKeptMounts(spec))) >>> 8).toString(16);
-  known.set(spec, release);
-  return release;
+  return known.getOrInsertComputed(spec, () => (hashOf(describeContent(omitKeptMounts(spec))) >>> 8).toString(16));
 }
 
 /** Sorts the lists, because Docker's client reorders them in any update. */

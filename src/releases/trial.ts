@@ -72,9 +72,7 @@ export function findTrial(
 function matchSpec({ TaskTemplate }: ServiceSpec): (task: Task) => boolean {
   const known = new Map<number, boolean>();
   return ({ specVersion, spec }) => {
-    const isSame = known.get(specVersion) ?? sameTaskSpec(spec, TaskTemplate);
-    known.set(specVersion, isSame);
-    return isSame;
+    return known.getOrInsertComputed(specVersion, () => sameTaskSpec(spec, TaskTemplate));
   };
 }
 

@@ -145,8 +145,7 @@ class Groups<T> {
   }
 
   add(name: string, member: T): void {
-    const group = this.#groups.get(name) ?? new Set();
-    this.#groups.set(name, group.add(member));
+    this.#groups.getOrInsertComputed(name, () => new Set()).add(member);
     this.#size += 1;
   }
 

@@ -30,8 +30,7 @@ export class ServiceCounts {
   }
 
   add(serviceId: string, info: NodeInfo, by: number): void {
-    let counts = this.#services.get(serviceId);
-    if (counts === undefined) this.#services.set(serviceId, (counts = new Map()));
+    const counts = this.#services.getOrInsertComputed(serviceId, () => new Map());
     addToCount(counts, info, by);
     const count = counts.get(info) ?? 0;
     assert(count >= 0, `node ${info.node.id} has ${count} tasks of service ${serviceId}`);

@@ -96,7 +96,7 @@ export function otherNames(file: StackFile): OtherNames {
   const names = [...namesIn(file)];
   const owners = new Map<string, Set<string>>();
   const idOf = ({ network, name }: Name) => `${network} ${name.toLowerCase()}`;
-  for (const one of names) owners.set(idOf(one), (owners.get(idOf(one)) ?? new Set<string>()).add(one.service));
+  for (const one of names) owners.getOrInsertComputed(idOf(one), () => new Set()).add(one.service);
   const taken = new Set(names.filter(({ path }) => path === undefined).map(idOf));
   const given = new Map<string, string[]>();
   const findings: Finding[] = [];

@@ -34,8 +34,8 @@ export function addAttachHandlers(app: FastifyInstance, context: ApiContext): vo
 
   const asClient = async <T>(key: string, work: (leave: AbortController) => Promise<T>): Promise<T> => {
     const leave = new AbortController();
-    const others = clients.get(key) ?? new Set();
-    clients.set(key, others.add(leave));
+    const others = clients.getOrInsertComputed(key, () => new Set());
+    others.add(leave);
     try {
       return await work(leave);
     } finally {

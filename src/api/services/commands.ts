@@ -27,8 +27,7 @@ export function isFromDockersClient({ headers }: FastifyRequest): boolean {
 /** Notes a write that has succeeded. `waiting`: the service, if that write now lies beside it. */
 export function noteWrite(request: FastifyRequest, name: string, waiting?: Service): void {
   if (!isFromDockersClient(request)) return;
-  const writes = commands.get(request.socket) ?? new Map<string, CommandWrite>();
-  commands.set(request.socket, writes);
+  const writes = commands.getOrInsertComputed(request.socket, () => new Map());
   if (writes.size < writesMax) writes.set(name, waiting ? { droppedWrites: waiting.droppedWrites ?? 0 } : {});
 }
 

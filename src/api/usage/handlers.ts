@@ -28,9 +28,10 @@ const readers = new WeakMap<ApiContext, UsageReader>();
  * holds for all of them together.
  */
 export function usageReaderOf(context: ApiContext): UsageReader {
-  const reader = readers.get(context) ?? new UsageReader(context.clock, (id) => manager(context).openStream(id));
-  readers.set(context, reader);
-  return reader;
+  return readers.getOrInsertComputed(
+    context,
+    () => new UsageReader(context.clock, (id) => manager(context).openStream(id)),
+  );
 }
 
 export function addUsageHandlers(app: FastifyInstance, context: ApiContext): void {

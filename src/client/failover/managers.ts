@@ -117,9 +117,7 @@ export class Managers {
   }
 
   #probeOf(address: Address): DaemonTransport {
-    const probe = this.#probes.get(address) ?? new DaemonTransport(address);
-    this.#probes.set(address, probe);
-    return probe;
+    return this.#probes.getOrInsertComputed(address, () => new DaemonTransport(address));
   }
 
   #closeProbes(spared: Address | undefined): void {

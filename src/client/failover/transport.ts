@@ -81,8 +81,7 @@ export class FailoverTransport extends Transport {
     request: Request<T>,
   ): Promise<T> {
     const { address } = chosen;
-    const daemon = this.#daemons.get(address) ?? new DaemonTransport(address);
-    this.#daemons.set(address, daemon);
+    const daemon = this.#daemons.getOrInsertComputed(address, () => new DaemonTransport(address));
     const lost = new AbortController();
     const cancel = this.#watch(chosen, limits.graceMs, () =>
       lost.abort(

@@ -18,9 +18,7 @@ export function shareLookups({ images }: Client, requests: readonly LookupReques
   const shared: LookupClient['images'] = {
     distribution(image, login, options) {
       const key = getKey(image, options?.signal, login);
-      const answer = given.get(key) ?? images.distribution(image, login, options);
-      given.set(key, answer);
-      return answer;
+      return given.getOrInsertComputed(key, () => images.distribution(image, login, options));
     },
     async distributionOfService(image, serviceId, signal) {
       const first = stored.get(getKey(image, signal));

@@ -31,8 +31,7 @@ const tunnels = new WeakMap<SshAddress, Tunnel>();
  */
 export function forwardedSocket(address: SshAddress, closed: AbortSignal): Promise<string> {
   closed.throwIfAborted();
-  const tunnel = tunnels.get(address) ?? open(address);
-  tunnels.set(address, tunnel);
+  const tunnel = tunnels.getOrInsertComputed(address, () => open(address));
   tunnel.users.add(closed);
   closed.onabort = () => {
     tunnel.users.delete(closed);

@@ -38,9 +38,7 @@ export class PortPool {
     let isFreed = old.length > 0;
     if (isFreed) isFreed = old.some((key) => !sameSpec(this.#claims.get(key)?.get(owner), wanted.get(key)));
     for (const [key, claims] of wanted) {
-      const owners = this.#claims.get(key);
-      if (owners === undefined) this.#claims.set(key, new Map([[owner, claims]]));
-      else owners.set(owner, claims);
+      this.#claims.getOrInsertComputed(key, () => new Map()).set(owner, claims);
     }
     if (wanted.size === 0) this.#keys.delete(owner);
     else this.#keys.set(owner, [...wanted.keys()]);

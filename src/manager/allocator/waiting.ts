@@ -11,9 +11,7 @@ export class Waiting {
     if (this.#causes.get(waiter) === cause) return;
     this.remove(waiter);
     this.#causes.set(waiter, cause);
-    const waiters = this.#byCause.get(cause);
-    if (waiters === undefined) this.#byCause.set(cause, new Set([waiter]));
-    else waiters.add(waiter);
+    this.#byCause.getOrInsertComputed(cause, () => new Set()).add(waiter);
   }
 
   remove(waiter: string): void {

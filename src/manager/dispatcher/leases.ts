@@ -102,8 +102,8 @@ export class Leases implements LeaderLoop {
 
   #recordLease(task: Task, isAssumed: boolean): void {
     const until = this.#options.clock.monotonic() + leaseWaitMs(task.spec);
-    const holders = this.#holders.get(keyOf(task)) ?? new Map<string, Holder>();
-    this.#holders.set(keyOf(task), holders.set(task.id, { until, isAssumed }));
+    const holders = this.#holders.getOrInsertComputed(keyOf(task), () => new Map());
+    holders.set(task.id, { until, isAssumed });
   }
 
   /**

@@ -173,8 +173,7 @@ export class Copies {
     const goals = this.#goals();
     for (const [id, { goal }] of this.#copies) if (goals.get(id) !== goal) this.#forget(id);
     for (const [id, goal] of goals) {
-      const copy = this.#copies.get(id) ?? newCopy(goal);
-      this.#copies.set(id, copy);
+      const copy = this.#copies.getOrInsertComputed(id, () => newCopy(goal));
       if (copy.state !== 'waiting') continue;
       if (copy.dueAt <= clock.monotonic()) void this.#complete(id, copy);
       else this.#wakeIn(copy.dueAt - clock.monotonic());

@@ -86,9 +86,7 @@ export class PendingGroup {
 
   #addToNode({ id, nodeId }: Task): void {
     this.#byNode ??= new Map();
-    const neighbours = this.#byNode.get(nodeId);
-    if (neighbours === undefined) this.#byNode.set(nodeId, new Set([id]));
-    else neighbours.add(id);
+    this.#byNode.getOrInsertComputed(nodeId, () => new Set()).add(id);
   }
 }
 
@@ -98,8 +96,7 @@ export class Pending {
   /** Adds or updates the task. Returns true if the task was not pending before. */
   put(task: Task): boolean {
     const key = groupKey(task);
-    let group = this.#groups.get(key);
-    if (group === undefined) this.#groups.set(key, (group = new PendingGroup()));
+    const group = this.#groups.getOrInsertComputed(key, () => new PendingGroup());
     return group.put(task);
   }
 

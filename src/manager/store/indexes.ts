@@ -71,9 +71,7 @@ function membersOf<T>(groups: Groups<T>, key: string): Iterable<T> {
 }
 
 function enter<T>(groups: Groups<T>, key: string, { id, cell }: { readonly id: string; readonly cell: Cell<T> }): void {
-  const group = groups.get(key);
-  if (group === undefined) groups.set(key, new Map([[id, cell]]));
-  else group.set(id, cell);
+  groups.getOrInsertComputed(key, () => new Map()).set(id, cell);
 }
 
 function leave<T>(groups: Groups<T>, key: string, id: string): void {
@@ -102,8 +100,7 @@ export class SlotIndex {
   }
 
   #add({ serviceId, slot }: Task, cell: Cell<Task>): void {
-    let slots = this.#services.get(serviceId);
-    if (slots === undefined) this.#services.set(serviceId, (slots = new Map()));
+    const slots = this.#services.getOrInsertComputed(serviceId, () => new Map());
     slots.set(slot, [...(slots.get(slot) ?? []), cell]);
   }
 
@@ -132,9 +129,7 @@ export class PrefixIndex {
 
   add(id: string): void {
     const head = id.slice(0, bucketLength);
-    const bucket = this.#buckets.get(head);
-    if (bucket === undefined) this.#buckets.set(head, new Set([id]));
-    else bucket.add(id);
+    this.#buckets.getOrInsertComputed(head, () => new Set()).add(id);
   }
 
   remove(id: string): void {

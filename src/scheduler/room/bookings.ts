@@ -230,7 +230,7 @@ class RequestSets {
   }
 
   add(key: string, request: RoomRequest): void {
-    this.#sets.set(key, (this.#sets.get(key) ?? new Set<RoomRequest>()).add(request));
+    this.#sets.getOrInsertComputed(key, () => new Set()).add(request);
   }
 
   delete(key: string, request: RoomRequest): void {

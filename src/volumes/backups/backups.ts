@@ -97,9 +97,7 @@ function indexBySlot(claims: readonly Claim[]): ReadonlyMap<string, readonly Cla
   const index = new Map<string, Claim[]>();
   for (const claim of claims)
     for (const slot of claim.slots) {
-      const ofSlot = index.get(slot) ?? [];
-      ofSlot.push(claim);
-      index.set(slot, ofSlot);
+      index.getOrInsert(slot, []).push(claim);
     }
   slotIndexes.set(claims, index);
   return index;

@@ -91,9 +91,7 @@ export class Outbox {
   }
 
   #add(message: Message): void {
-    const batch = this.#outgoing.get(message.to);
-    if (batch === undefined) this.#outgoing.set(message.to, [message]);
-    else batch.push(message);
+    this.#outgoing.getOrInsert(message.to, []).push(message);
   }
 }
 

@@ -93,8 +93,7 @@ export class LogOrder {
     const since = last?.openSince ?? time;
     this.#reached.set(line.task, { time, openSince: line.text.endsWith('\n') ? undefined : since });
     const { stream, task, details, text } = line;
-    const origin = this.#originOf.get(details) ?? this.#origins.push({ task, details }) - 1;
-    this.#originOf.set(details, origin);
+    const origin = this.#originOf.getOrInsertComputed(details, () => this.#origins.push({ task, details }) - 1);
     return { key: `${since} ${task}`, stream, time: line.time, text, origin };
   }
 

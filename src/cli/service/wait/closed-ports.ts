@@ -28,8 +28,7 @@ export class ClosedPorts {
   note(subject: string, tasks: readonly ApiTask[], now: number): readonly string[] {
     const news = tasks.flatMap(({ ID, DesiredState, Status: { ClosedPorts: ports, ClosedCauses, MayBeStarting } }) => {
       if (ports === undefined || DesiredState !== 'running') return [];
-      const since = this.#since.get(ID) ?? now;
-      this.#since.set(ID, since);
+      const since = this.#since.getOrInsertComputed(ID, () => now);
       const causes =
         MayBeStarting && now - since < startMs
           ? ports.map((port) => `port ${port} is closed: the program may still be starting`)

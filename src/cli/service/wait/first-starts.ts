@@ -28,8 +28,7 @@ export class FirstStarts {
   failIfInterrupted(outcome: Outcome): void {
     const { service, target, verdict } = outcome;
     if (service === undefined) return;
-    const writtenAt = this.#writtenAt.get(outcome) ?? findWriteTime(target, service);
-    this.#writtenAt.set(outcome, writtenAt);
+    const writtenAt = this.#writtenAt.getOrInsertComputed(outcome, () => findWriteTime(target, service));
     const leaders = service.ServiceStatus?.Verdict;
     if (leaders?.Reason !== 'first-start') return;
     if (leaders.At < writtenAt && !(this.#isDeploy && target.isUnchanged !== true)) return;

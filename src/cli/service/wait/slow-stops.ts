@@ -100,8 +100,7 @@ export class SlowStops {
 
   #measureMs(taskId: string): number {
     const now = this.#ctx.clock.monotonic();
-    const since = this.#since.get(taskId) ?? now;
-    this.#since.set(taskId, since);
+    const since = this.#since.getOrInsertComputed(taskId, () => now);
     return now - since;
   }
 

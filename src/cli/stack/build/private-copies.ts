@@ -92,9 +92,7 @@ async function hashFiles(layer: ArchiveFile, sizes: ReadonlySet<number | undefin
 const digests = new WeakMap<ExposedFile, Promise<string | undefined>>();
 
 function hashOnce(file: ExposedFile): Promise<string | undefined> {
-  const digest = digests.get(file) ?? hash(createReadStream(file.path)).catch(() => undefined);
-  digests.set(file, digest);
-  return digest;
+  return digests.getOrInsertComputed(file, () => hash(createReadStream(file.path)).catch(() => undefined));
 }
 
 async function hash(content: AsyncIterable<Buffer>): Promise<string> {

@@ -153,8 +153,7 @@ export class NetworkFeed {
       const before = recipient.networks;
       if (moved.has(recipient.nodeId)) recipient.networks = catalogue.networksOf(recipient.nodeId);
       const key = [before, recipient.networks].map((networks) => [...networks].toSorted().join(' ')).join();
-      const change = shared.get(key) ?? this.#change(before, recipient.networks, changed);
-      shared.set(key, change);
+      const change = shared.getOrInsertComputed(key, () => this.#change(before, recipient.networks, changed));
       const records = peerChange === undefined ? change.parts : this.#withPeers(recipient, change, peerChange);
       const parts = joined(records, sites.get(recipient.nodeId));
       if (parts.length === 0) continue;

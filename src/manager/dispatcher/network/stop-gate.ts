@@ -128,8 +128,7 @@ export class StopGate {
 
   withdrawn(withdrawal: Withdrawal): void {
     const { nodeId, taskIds } = withdrawal;
-    const withdrawals = this.#withdrawals.get(nodeId) ?? [];
-    this.#withdrawals.set(nodeId, withdrawals);
+    const withdrawals = this.#withdrawals.getOrInsert(nodeId, []);
     withdrawals.push(withdrawal);
     for (const taskId of taskIds) this.#counts.set(taskId, (this.#counts.get(taskId) ?? 0) + 1);
     if (withdrawals.length > withdrawalsMax) this.#uncount(withdrawals.shift()?.taskIds ?? []);

@@ -27,8 +27,9 @@ export class Connections {
   /** Connects to a port of a container. `pid` is a process of that container. */
   async connect(pid: number, port: number): Promise<Connection> {
     const key = `${pid} ${port}`;
-    const helper = this.#helpers.get(key) ?? this.#start(key, [`--net=/proc/${pid}/ns/net`, String(port)]);
-    this.#helpers.set(key, helper);
+    const helper = this.#helpers.getOrInsertComputed(key, () =>
+      this.#start(key, [`--net=/proc/${pid}/ns/net`, String(port)]),
+    );
     const socket = connect({ path: await helper, allowHalfOpen: true });
     await accepted(socket, port);
     return {

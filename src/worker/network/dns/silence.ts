@@ -45,8 +45,7 @@ export class Silence {
   /** Notes a query that was just sent, and passes its answer on. */
   async note(resolver: string, asked: Promise<Buffer | undefined>): Promise<Buffer | undefined> {
     if (this.#byResolver.size > resolversMax) this.#byResolver.clear();
-    const queries = this.#byResolver.get(resolver) ?? { open: 0, unansweredSince: undefined };
-    this.#byResolver.set(resolver, queries);
+    const queries = this.#byResolver.getOrInsertComputed(resolver, () => ({ open: 0, unansweredSince: undefined }));
     queries.unansweredSince ??= this.#clock.monotonic();
     queries.open++;
     const answer = await asked;

@@ -347,8 +347,7 @@ class Index<V> {
   }
 
   add(key: string, value: V): void {
-    const set = this.#sets.get(key) ?? new Set();
-    this.#sets.set(key, set.add(value));
+    this.#sets.getOrInsertComputed(key, () => new Set()).add(value);
   }
 
   remove(key: string, value: V): void {

@@ -113,8 +113,7 @@ export class Connections {
   }
 
   #wait(netns: Netns, address: string, extent: Waiting['extent'], delayMs: number): void {
-    const waiting = this.#waiting.get(netns) ?? new Map<string, Waiting>();
-    this.#waiting.set(netns, waiting);
+    const waiting = this.#waiting.getOrInsertComputed(netns, () => new Map());
     if (waiting.has(everyAddress)) return;
     waiting.delete(address);
     const at = this.#clock.monotonic() + delayMs;

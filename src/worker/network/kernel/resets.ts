@@ -25,9 +25,9 @@ export function resetsOf(deleted: string): readonly Reset[] {
   const filters = new Map<string, string[]>();
   for (const [, from = '', to = '', fromPort, toPort] of deleted.matchAll(established)) {
     const client = canonicalAddress(from);
-    const sockets = filters.get(client) ?? [];
-    sockets.push(`( sport = :${fromPort} and dst ${to.includes(':') ? `[${to}]` : to}:${toPort} )`);
-    filters.set(client, sockets);
+    filters
+      .getOrInsert(client, [])
+      .push(`( sport = :${fromPort} and dst ${to.includes(':') ? `[${to}]` : to}:${toPort} )`);
   }
   const resets: Reset[] = [];
   for (const [client, sockets] of filters) {

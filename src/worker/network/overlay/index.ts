@@ -224,9 +224,7 @@ class OverlayPart implements DriverPart {
    */
   #remoteEntries(network: NetworkRecord, self: SelfRecord, state: NetworkState): Entries {
     if (this.#remote.state !== state) this.#remote = { state, entries: new Map() };
-    const entries = this.#remote.entries.get(network.id) ?? remoteEntries(network, self, state);
-    this.#remote.entries.set(network.id, entries);
-    return entries;
+    return this.#remote.entries.getOrInsertComputed(network.id, () => remoteEntries(network, self, state));
   }
 
   /**

@@ -77,9 +77,7 @@ function activeAddresses(networkId: string, self: SelfRecord, state: NetworkStat
     const addresses = attachment.addresses.map(plain);
     const reachable = nodeId === self.nodeId ? addresses.every((one) => here.has(one)) : state.peers.has(nodeId);
     if (!reachable) continue;
-    const list = found.get(serviceId) ?? [];
-    list.push(...addresses);
-    found.set(serviceId, list);
+    found.getOrInsert(serviceId, []).push(...addresses);
   }
   for (const list of found.values()) list.sort();
   return found;

@@ -59,8 +59,7 @@ export class RequestFiles {
   }
 
   add(group: string, request: NumberedRequest): void {
-    const lines = this.#waiting.get(group) ?? { firstEnd: getEnd(request), text: '' };
-    this.#waiting.set(group, lines);
+    const lines = this.#waiting.getOrInsertComputed(group, () => ({ firstEnd: getEnd(request), text: '' }));
     if (lines.text.length < waitingCharsMax) lines.text += `${JSON.stringify(request)}\n`;
     else this.#folder.noteLoss(group, getEnd(request));
   }

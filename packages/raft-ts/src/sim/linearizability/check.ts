@@ -67,9 +67,7 @@ function partition<State, Input, Output>(
   const parts = new Map<string, Operation<Input, Output>[]>();
   for (const operation of history) {
     const key = model.key?.(operation.input) ?? '';
-    const part = parts.get(key);
-    if (part === undefined) parts.set(key, [operation]);
-    else part.push(operation);
+    parts.getOrInsert(key, []).push(operation);
   }
   return parts;
 }

@@ -68,9 +68,7 @@ export function dropTrail({ table, chains }: Ruleset, base: BaseChain, packet: P
   if (table.startsWith(packet.family === 'ipv4' ? 'ip6 ' : 'ip ')) return undefined;
   const visited = new Map<string, Outcome>();
   const visit = (chain: string): Outcome => {
-    const outcome = visited.get(chain) ?? walk(chains.get(chain) ?? [], packet, visit);
-    visited.set(chain, outcome);
-    return outcome;
+    return visited.getOrInsertComputed(chain, () => walk(chains.get(chain) ?? [], packet, visit));
   };
   const outcome = visit(base.name);
   return outcome === 'dropped' || (outcome === 'may return' && base.dropsByDefault) ? [...visited.keys()] : undefined;
