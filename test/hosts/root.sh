@@ -23,7 +23,7 @@ chroot root bash -euc '
   trap "umount /proc" EXIT
   export DEBIAN_FRONTEND=noninteractive LC_ALL=C
   get() { eatmydata apt-get -qy --no-install-recommends -o Dpkg::Options::=--force-confold "$@"; }
-  get install linux-image-amd64 systemd systemd-sysv udev dbus zstd \
+  get install linux-image-amd64 systemd systemd-sysv udev dbus zstd e2fsprogs \
     openssh-server ca-certificates curl procps iptables ufw firewalld sudo apparmor iperf3
   get clean
   get install --download-only "$@"
