@@ -6,11 +6,12 @@ import { messageOf } from '../../src/lib/errors.ts';
 import { installedPath } from '../../src/lib/installation.ts';
 import { ReleaseCheck } from './check.ts';
 import { parts } from './parts.ts';
+import { passesDir } from './passes.ts';
 import { chooseParts } from './plan.ts';
 
 function main(args: readonly string[]): void {
   const names = args.filter((word) => word !== '--list');
-  const check = new ReleaseCheck(installedPath(''), chooseParts(parts, names), console.log);
+  const check = new ReleaseCheck(installedPath(''), chooseParts(parts, names), passesDir, console.log);
   if (args.includes('--list')) check.list();
   else if (process.getuid?.() !== 0) throw new Error('real hosts need root: sudo npm run test:release');
   else process.exitCode = check.run() ? 0 : 1;

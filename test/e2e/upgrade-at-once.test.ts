@@ -6,7 +6,7 @@ import { version } from '../../src/lib/installation.ts';
 import { defaultDispatcherLimits } from '../../src/manager/dispatcher/limits.ts';
 import type { DoctorReport } from '../../src/model/messages/doctor.ts';
 import { explainTooOld } from '../../src/model/oldest-peer.ts';
-import { isAll } from '../support/tier.ts';
+import { hasFewReleases, isAll } from '../support/tier.ts';
 import { capture, switchOf } from './capture.ts';
 import { containerMap, formCluster, running, taskTable } from './cluster.ts';
 import { type Host, Hosts, until } from './hosts.ts';
@@ -23,8 +23,10 @@ import {
 } from './previous-version.ts';
 
 const place = { prefix: 'tsuo', network: '10.132.1' };
+/** The first, CI's, and the newest that cannot upgrade node by node. The fixtures open the state of all. */
+const few = [releases[0], commitOf['0.2.0'], releases.at(-2)];
 /** CI has the release that leaves the most to adopt: containers under crun, and a tunnel with other rules. */
-const commits = isAll ? releases : [commitOf['0.2.0']];
+const commits = isAll ? (hasFewReleases ? few : releases) : [commitOf['0.2.0']];
 const managerCount = isAll ? 3 : 1;
 
 /** Follows "From 0.8.0 or earlier" in docs/upgrade.md. */

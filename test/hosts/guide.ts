@@ -20,12 +20,15 @@ export interface Step {
 /** A reader repeats these until the cluster has caught up. All others must work at once. */
 const repeatable = /^curl|^tscluster (exec|\w+ ls|stack services|service logs)/;
 
-function read(page: string): string {
-  return readFileSync(join(projectDir, 'docs', `${page}.md`), 'utf8');
+/** With whole paths, so that an edit of another page does not void the guests' pass in the release check. */
+const pages = { 'first-cluster': 'docs/first-cluster.md', install: 'docs/install.md', firewalls: 'docs/firewalls.md' };
+
+function read(page: keyof typeof pages): string {
+  return readFileSync(join(projectDir, pages[page]), 'utf8');
 }
 
 /** The steps below a heading. */
-export function stepsOf(heading: string, page = 'first-cluster'): readonly Step[] {
+export function stepsOf(heading: string, page: keyof typeof pages = 'first-cluster'): readonly Step[] {
   const section = read(page)
     .split(/^## /m)
     .find((text) => text.startsWith(`${heading}\n`));

@@ -17,7 +17,7 @@ const usage = `Usage: npm run sim -- [OPTIONS]
 
   --seed N      replay one seed
   --seeds A..B  play a range (default 1..100)
-  --new         play the 1,000 new seeds of the version in package.json
+  --new N       play the first N of the 1,000 new seeds of the version in package.json
   --operator    play only the seeds that have an operator
   --data        let only the operator who changes mounts act, on a small cluster without faults
   --jobs N      use this many processes (default one for each core)
@@ -30,7 +30,7 @@ const { values } = parseArgs({
     help: { type: 'boolean', default: false },
     seed: { type: 'string' },
     seeds: { type: 'string' },
-    new: { type: 'boolean', default: false },
+    new: { type: 'string' },
     jobs: { type: 'string', default: String(availableParallelism()) },
     trace: { type: 'boolean', default: false },
     strict: { type: 'boolean', default: false },
@@ -48,11 +48,11 @@ else process.on('message', (seed: number) => void play(seed, options).then((resu
 
 function chooseRange(): string {
   const named = values.seeds ?? values.seed;
-  if (!values.new) return named ?? '1..100';
+  if (values.new === undefined) return named ?? '1..100';
   if (named !== undefined) throw new Error('--new chooses the seeds itself: leave out --seed and --seeds');
   const { version } = JSON.parse(readFileSync(installedPath('package.json'), 'utf8'));
-  const range = drawNewSeeds(version);
-  print(`the new seeds of ${version}: npm run sim -- --seeds ${range}`);
+  const range = drawNewSeeds(version, values.new);
+  print(`the new seeds of ${version}: npm run sim -- ${values.data ? '--data ' : ''}--seeds ${range}`);
   return range;
 }
 

@@ -1,4 +1,4 @@
-/** The seeds are fixed, so that a failure is about the change. `npm run sim -- --new` tries new ones. */
+/** The seeds are fixed, so that a failure is about the change. `npm run sim -- --new 300` tries new ones. */
 import { expect, test } from 'vitest';
 import { pairs } from './operator/overlaps.ts';
 import { firstSeeds, play, type Result } from './seeds.ts';

@@ -12,16 +12,25 @@ interface Passed {
   readonly seconds: number;
 }
 
-/** Hashes the files that git does not ignore, committed or not. It writes nothing into `.git`. */
-export function hashTree(root: string, counts: (name: string) => boolean = () => true): string {
+/** Lists the files that git does not ignore, committed or not. It writes nothing into `.git`. */
+export function listTree(root: string): readonly string[] {
   const list = ['-c', 'safe.directory=*', 'ls-files', '-z', '--cached', '--others', '--exclude-standard'];
+  return execFileSync('git', list, { cwd: root, encoding: 'utf8' }).split('\0').filter(Boolean).sort();
+}
+
+/** Of a file's mode it takes only what git has, since two clones may have different umasks. */
+export function hashFiles(root: string, names: readonly string[]): string {
   const hash = createHash('sha256');
-  for (const name of execFileSync('git', list, { cwd: root, encoding: 'utf8' }).split('\0').filter(counts).sort()) {
+  for (const name of names) {
     const path = join(root, name);
     const stats = statSync(path, { throwIfNoEntry: false });
-    if (stats?.isFile()) hash.update(`${name}\0${stats.mode} ${stats.size}\0`).update(readFileSync(path));
+    if (stats?.isFile()) hash.update(`${name}\0${stats.mode & 0o100} ${stats.size}\0`).update(readFileSync(path));
   }
   return hash.digest('hex').slice(0, 16);
+}
+
+export function hashTree(root: string): string {
+  return hashFiles(root, listTree(root));
 }
 
 export function readPassed(record: string | undefined): readonly Passed[] {

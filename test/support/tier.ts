@@ -4,6 +4,9 @@
  */
 export const isAll = process.env['TESTS'] === 'all';
 
+/** The release check upgrades real hosts from three earlier releases, and `test:all` from each. */
+export const hasFewReleases = process.env['TESTS_RELEASES'] === 'few';
+
 /** `quick` has the files of `npm test`, and `rest` those of `npm run test:ci`. */
 export type Tier = 'quick' | 'rest';
 
@@ -34,5 +37,10 @@ export const e2eOutsideCi = [
   'snapshot-transfer',
   'stopped-upgrade',
 ].map((name) => `test/e2e/${name}.test.ts`);
+
+/** These keep the default of three missed heartbeats, which a crowded machine would miss. */
+export const failovers = ['failover', 'exclusive', 'networks', 'floating-address', 'demo'].map(
+  (name) => `test/e2e/${name}.test.ts`,
+);
 
 export const appsInCi = ['test/apps/ci.test.ts', 'test/apps/postgres-deaths.test.ts'];

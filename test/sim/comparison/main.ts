@@ -13,12 +13,11 @@ import { listCommands, listRefusals } from './timeline.ts';
 const usage = `Usage: npm run compare -- [OPTIONS]
 Plays the same random lists of commands on this tree and on the last release, in the simulator.
   --seeds A..B,C       these lists (default: 1..100)
-  --new                the 500 new lists of this version
+  --new N              the first N of the 1,000 new lists of this version
   --seed N             one list, with the transcripts of both builds
   --alone              only the checks of this tree, which takes half the time
   --base COMMIT        in place of the last release; no difference is then accepted
   --candidate COMMIT   in place of this tree`;
-const newListCount = 500;
 
 type Comparisons = ReadonlyMap<number, Comparison>;
 
@@ -58,11 +57,11 @@ function printChecks(comparisons: Comparisons): void {
 async function main(): Promise<void> {
   const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const;
   const { values } = parseArgs({
-    options: { seeds: text, seed: text, base: text, candidate: text, new: flag, alone: flag, help: flag },
+    options: { seeds: text, seed: text, base: text, candidate: text, new: text, alone: flag, help: flag },
   });
   if (values.help) return print(usage);
   const seeds = values.new
-    ? parseSeeds(drawNewSeeds(versionNumber)).slice(0, newListCount)
+    ? parseSeeds(drawNewSeeds(versionNumber, values.new))
     : (values.seed ?? values.seeds ?? '1..100').split(',').flatMap(parseSeeds);
   const commits = values.alone ? [values.candidate] : [values.base ?? lastRelease, values.candidate];
   const builds = await Promise.all(commits.map((commit) => Build.prepare(commit)));
