@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { lstat, mkdtemp, realpath, rename, rm, stat } from 'node:fs/promises';
+import { lstat, mkdtempDisposable, realpath, rename, stat } from 'node:fs/promises';
 import { dirname, join, posix, resolve } from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -81,15 +81,11 @@ async function download(
   const target = resolve(ctx.cwd, to);
   if (await isDirectory(target)) return unpack(target, archive);
   // Unpack beside the destination, so that a rename can put the copy in place.
-  const scratch = await mkdtemp(join(dirname(target), '.tscluster-cp-')).catch(failedAt(to));
-  try {
-    await unpack(scratch, archive);
-    const copied = join(scratch, posix.basename(path));
-    if (!(await isDirectory(copied))) checkFileName(to);
-    await rename(copied, target).catch(failedAt(to));
-  } finally {
-    await rm(scratch, { recursive: true, force: true });
-  }
+  await using scratch = await mkdtempDisposable(join(dirname(target), '.tscluster-cp-')).catch(failedAt(to));
+  await unpack(scratch.path, archive);
+  const copied = join(scratch.path, posix.basename(path));
+  if (!(await isDirectory(copied))) checkFileName(to);
+  await rename(copied, target).catch(failedAt(to));
 }
 
 async function upload(

@@ -27,14 +27,10 @@ async function load(ctx: Context, { input = '-', name: given, quiet }: Options):
   if (given !== undefined) manifestName(given);
   await (await ctx.client()).images.checkPush();
   const source = input === '-' ? ctx.terminal.read(new AbortController().signal) : resolve(ctx.cwd, input);
-  const archive = await openArchive(source);
-  try {
-    for (const { image, name } of named(await readImages(archive), given)) {
-      await sendImage(ctx, image, name, quiet === true);
-      ctx.stdout.write(`Loaded image: ${name.repository}:${name.reference}\n`);
-    }
-  } finally {
-    await archive.close();
+  await using archive = await openArchive(source);
+  for (const { image, name } of named(await readImages(archive), given)) {
+    await sendImage(ctx, image, name, quiet === true);
+    ctx.stdout.write(`Loaded image: ${name.repository}:${name.reference}\n`);
   }
 }
 

@@ -31,7 +31,10 @@ export function offsetAt(time: number, zone: string): number {
   return (sign === '+' ? 1 : -1) * (Number(hours) * 60 + Number(minutes)) * 60_000;
 }
 
-/** Caches the formatter of each zone, because making a formatter is slow. */
+/**
+ * Caches the formatter of each zone, because making a formatter is slow. Temporal needs no cache,
+ * but refuses names such as `PST`, which a stored schedule may have.
+ */
 const clocks = new BoundedCache<string, Intl.DateTimeFormat>(64);
 
 function clockOf(zone: string): Intl.DateTimeFormat {

@@ -2,7 +2,7 @@
  * Verifies a backup by restoring it into a temporary directory and starting an offline manager from
  * it.
  */
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ClusterError } from '../../lib/errors.ts';
@@ -29,23 +29,20 @@ const nowhere = { listenAddr: '127.0.0.1:2377', advertiseAddr: '127.0.0.1:2377' 
  */
 export async function verifyBackup(file: Uint8Array, secret: string): Promise<VerifiedBackup> {
   const { clusterId, madeAt, snapshot } = openBackup(file, secret);
-  const directory = await mkdtemp(join(tmpdir(), 'tscluster-verify-'));
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'tscluster-verify-'));
+  const directory = folder.path;
   const ports = { clock: realClock, random: realRandom, log: silentLog };
+  const { nodeId, identity } = await restoredManager({ snapshot }, { ...ports, addresses: nowhere, directory });
+  const { raft } = identity;
+  if (raft === undefined) throw new ClusterError('internal', 'a restored manager has no Raft id');
+  const self = { raftId: raft.id, nodeId, addr: nowhere.advertiseAddr };
+  const member = await openAlone({ ...ports, self, directory, dataKeys: raft.dataKeys });
   try {
-    const { nodeId, identity } = await restoredManager({ snapshot }, { ...ports, addresses: nowhere, directory });
-    const { raft } = identity;
-    if (raft === undefined) throw new ClusterError('internal', 'a restored manager has no Raft id');
-    const self = { raftId: raft.id, nodeId, addr: nowhere.advertiseAddr };
-    const member = await openAlone({ ...ports, self, directory, dataKeys: raft.dataKeys });
-    try {
-      await recordRecovery(self, identity.recoveredAt ?? 0)(member.store);
-      const { view } = member.store;
-      // Do not count the node that the restore added.
-      return { clusterId, madeAt, count: (table) => view.count(table) - (table === 'node' ? 1 : 0) };
-    } finally {
-      await member.close();
-    }
+    await recordRecovery(self, identity.recoveredAt ?? 0)(member.store);
+    const { view } = member.store;
+    // Do not count the node that the restore added.
+    return { clusterId, madeAt, count: (table) => view.count(table) - (table === 'node' ? 1 : 0) };
   } finally {
-    await rm(directory, { recursive: true, force: true });
+    await member.close();
   }
 }

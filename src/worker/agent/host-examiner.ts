@@ -58,20 +58,16 @@ async function diskFacts(options: ExaminerOptions): Promise<NodeFacts> {
  */
 async function fastestSync({ dataDir, clock }: ExaminerOptions): Promise<number> {
   const path = join(dataDir, 'doctor');
-  const file = await open(path, 'a', 0o600);
-  try {
-    await rm(path); // at once, so that a crash leaves nothing
-    let fastestMs = Number.POSITIVE_INFINITY;
-    for (let turn = 0; turn < syncsMax; turn++) {
-      await file.write(Buffer.alloc(4096));
-      const startedMs = clock.monotonic();
-      await file.datasync();
-      fastestMs = Math.min(fastestMs, clock.monotonic() - startedMs);
-    }
-    return fastestMs;
-  } finally {
-    await file.close();
+  await using file = await open(path, 'a', 0o600);
+  await rm(path); // at once, so that a crash leaves nothing
+  let fastestMs = Number.POSITIVE_INFINITY;
+  for (let turn = 0; turn < syncsMax; turn++) {
+    await file.write(Buffer.alloc(4096));
+    const startedMs = clock.monotonic();
+    await file.datasync();
+    fastestMs = Math.min(fastestMs, clock.monotonic() - startedMs);
   }
+  return fastestMs;
 }
 
 function textOf(error: unknown): string {

@@ -134,12 +134,8 @@ export const nodeFileSystem: FileSystem = {
 };
 
 async function syncDirectory(path: string): Promise<void> {
-  const directory = await fs.open(path, constants.O_RDONLY);
-  try {
-    await directory.sync();
-  } finally {
-    await directory.close();
-  }
+  await using directory = await fs.open(path, constants.O_RDONLY);
+  await directory.sync();
 }
 
 const heldHere = new Set<string>();

@@ -43,14 +43,10 @@ export class HostProbes implements StartProbes {
    */
   async touchDisk(path: string): Promise<void> {
     try {
-      const folder = await open(path, 'r');
-      try {
-        const { atime, mtime } = await folder.stat();
-        await folder.utimes(atime, mtime);
-        await folder.sync();
-      } finally {
-        await folder.close();
-      }
+      await using folder = await open(path, 'r');
+      const { atime, mtime } = await folder.stat();
+      await folder.utimes(atime, mtime);
+      await folder.sync();
     } catch (error) {
       if (diskErrors.includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
     }

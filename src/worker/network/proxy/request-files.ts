@@ -118,15 +118,12 @@ export class RequestFiles {
       // Skip files outside the query's times. Only ordinary ones can be skipped as too late: in the
       // other groups, a request may have begun long before its file.
       if (writtenAt + disorderMs < since || (group === ordinary && addedAt - disorderMs > until)) continue;
-      const file = await open(this.#folder.getPath(name)).catch((error: unknown) => {
-        if (!isMissing(error)) throw error;
+      await using file = await open(this.#folder.getPath(name)).catch((error: unknown) => {
+        if (isMissing(error)) return undefined;
+        throw error;
       });
       if (file === undefined) continue;
-      try {
-        for await (const { texts } of readBackwards(file.fd)) yield texts;
-      } finally {
-        await file.close();
-      }
+      for await (const { texts } of readBackwards(file.fd)) yield texts;
     }
   }
 }
