@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { installedPath } from '../../src/lib/installation.ts';
-import { blockBytes, numberOf, padding, shortNameChars, textAt } from '../../src/lib/tar.ts';
+import { blockBytes, numberOf, padding, readText } from '../../src/lib/tar.ts';
 
 interface NodeRelease {
   readonly version: string;
@@ -59,7 +59,7 @@ function fileIn(tar: Buffer, name: string): Buffer {
   for (let at = blockBytes; at <= tar.length;) {
     const header = tar.subarray(at - blockBytes, at);
     const size = numberOf(header, 'size') ?? 0;
-    if (textAt(header, 0, shortNameChars) === name) return tar.subarray(at, at + size);
+    if (readText(header, 'name') === name) return tar.subarray(at, at + size);
     at += size + padding(size).length + blockBytes;
   }
   throw new Error(`the package of Node.js has no ${name}`);

@@ -87,8 +87,8 @@ export function listCommits(view: ClusterView): ReadonlyMap<string, string> {
 
 /**
  * Lists the pushed images that no service uses and that are old enough to go. An image without a
- * name goes after a day. A named image goes after `namedMs`, unless it is among the `newestRetained` of
- * one of its repositories.
+ * name goes after a day. A named image goes after `namedMs`, unless it is among the
+ * `newestRetained` of one of its repositories.
  */
 export function expiredImages(view: ClusterView, now: number): readonly Image[] {
   const all = [...view.list('image')].sort((one, other) => other.pushedAt - one.pushedAt);

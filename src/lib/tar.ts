@@ -41,6 +41,11 @@ const numbers = {
   major: [329, 8],
   minor: [337, 8],
 } as const;
+/** Offset and length of each text in a header. */
+const texts = { name: [0, shortNameChars], target: [157, shortNameChars], prefix: [345, 155] } as const;
+const flagAt = 156;
+/** The flags of headers that describe the next entry: GNU's long name and target, and pax's. */
+export const extensionFlags: readonly string[] = ['L', 'K', 'x'];
 const entryNumbers = ['mode', 'uid', 'gid', 'size', 'modifiedAt', 'major', 'minor'] as const;
 
 export function toByteString(text: string): string {
@@ -94,8 +99,8 @@ export async function* archiveOf(files: Iterable<TarFile>): AsyncGenerator<Uint8
 function headerBlock(entry: TarEntry, flag: string): Buffer {
   const block = Buffer.alloc(blockBytes);
   block.write(entry.name, 0, shortNameChars, 'latin1');
-  block.write(flag, 156);
-  block.write(entry.target, 157, shortNameChars, 'latin1');
+  block.write(flag, flagAt);
+  block.write(entry.target, ...texts.target, 'latin1');
   block.write('ustar  ', 257);
   for (const field of entryNumbers) setNumber(block, field, entry[field]);
   setNumber(block, 'checksum', checksumOf(block));
@@ -115,7 +120,13 @@ export function checksumOf(block: Buffer): number {
   return block.reduce((sum, byte, at) => sum + (at >= 148 && at < 156 ? 32 : byte), 0);
 }
 
-export function textAt(block: Buffer, at: number, length: number): string {
+/** Reads a header's type flag. Old archives have a zero byte for a file. */
+export function readFlag(block: Buffer): string {
+  return block[flagAt] === 0 ? '0' : block.toString('latin1', flagAt, flagAt + 1);
+}
+
+export function readText(block: Buffer, field: keyof typeof texts): string {
+  const [at, length] = texts[field];
   return block.toString('latin1', at, at + length).replace(/\0.*$/s, '');
 }
 
@@ -177,8 +188,8 @@ export async function* readTar(
     const block = await input.read(blockBytes);
     if (block.every((byte) => byte === 0)) break;
     if (numberOf(block, 'checksum') !== checksumOf(block)) throw damaged(`a header is damaged; ${formatAdvice}`);
-    const flag = String.fromCharCode(block[156] || 48);
-    if ('LKxg'.includes(flag)) {
+    const flag = readFlag(block);
+    if (extensionFlags.includes(flag) || flag === 'g') {
       const size = numberOf(block, 'size') ?? Number.POSITIVE_INFINITY;
       for await (const text of readExtension(input, size, isBackup && flag === 'x')) {
         const records = extensionRecords(flag, text, isBackup);
@@ -221,9 +232,9 @@ async function* readExtension(input: Input, size: number, canSplit: boolean): As
 
 function entryOf(block: Buffer, flag: string, overrides: ReadonlyMap<string, string>): TarEntry {
   // GNU has times where ustar has the first part of the name.
-  const prefix = block.toString('latin1', 257, 263) === 'ustar\0' ? textAt(block, 345, 155) : '';
-  const name = overrides.get('path') ?? `${prefix && `${prefix}/`}${textAt(block, 0, shortNameChars)}`;
-  const target = overrides.get('linkpath') ?? textAt(block, 157, shortNameChars);
+  const prefix = block.toString('latin1', 257, 263) === 'ustar\0' ? readText(block, 'prefix') : '';
+  const name = overrides.get('path') ?? `${prefix && `${prefix}/`}${readText(block, 'name')}`;
+  const target = overrides.get('linkpath') ?? readText(block, 'target');
   if (`${name}${target}`.includes('\0')) throw damaged('a name has a null byte');
   // Old archives mark a folder by its name only. `7` is a file as well.
   const type = /[07]/.test(flag) ? (name.endsWith('/') ? 'folder' : 'file') : entryTypes[flag.charCodeAt(0) - 48];

@@ -10,8 +10,8 @@ import { TaskState } from '../../src/model/task-state.ts';
 import { World } from './world.ts';
 
 /**
- * Of the eight addresses of its subnet the network, its gateway and the broadcast have one each;
- * and the service has one.
+ * As many as fill a subnet of eight addresses. The other four are the network's own, the gateway,
+ * the broadcast address and the service's virtual IP.
  */
 const replicas = 4;
 const restMs = 61_000;

@@ -7,11 +7,15 @@ import { invalid } from '../../lib/errors.ts';
 import {
   blockBytes,
   checksumOf,
+  entryTypes,
   extensionBytesMax,
+  extensionFlags,
   extensionRecords,
   numberOf,
+  readFlag,
+  readText,
   shortNameChars,
-  textAt,
+  type TarEntry,
   toByteString,
 } from '../../lib/tar.ts';
 
@@ -90,45 +94,46 @@ class ArchiveCheck {
       return;
     }
     if (this.#hasEnded || !isSound(block)) throw broken('a header is damaged');
-    const type = String.fromCharCode(block[156] || 48);
+    const flag = readFlag(block);
     const size = numberOf(block, 'size');
     if (size === undefined) throw broken('a header is damaged');
     const padded = Math.ceil(size / blockBytes) * blockBytes;
-    if ('LKx'.includes(type)) {
+    if (extensionFlags.includes(flag)) {
       if (size === 0 || size > extensionBytesMax) throw broken('a name is too long');
       // Extractors forget the first of two, and may then take the unchecked, truncated name.
-      if (this.#extensionTypes.includes(type)) throw broken('a file has two extended headers of one type');
-      this.#extensionTypes.push(type);
-      this.#extension = { type, size };
+      if (this.#extensionTypes.includes(flag)) throw broken('a file has two extended headers of one type');
+      this.#extensionTypes.push(flag);
+      this.#extension = { type: flag, size };
       this.#missing = padded;
       return;
     }
-    if (!'0123456'.includes(type)) throw broken(`it has an entry of the unknown type ${JSON.stringify(type)}`);
-    if ((type !== '0' && size > 0) || this.#sizes.some((other) => other !== size)) throw broken('a size is wrong');
+    const type = entryTypes.find((_, at) => flag === String(at));
+    if (type === undefined) throw broken(`it has an entry of the unknown type ${JSON.stringify(flag)}`);
+    if ((type !== 'file' && size > 0) || this.#sizes.some((other) => other !== size)) throw broken('a size is wrong');
     this.#entry(type, block);
     this.#skipped = padded;
     [this.#names, this.#targets, this.#sizes, this.#extensionTypes] = [[], [], [], []];
   }
 
-  #entry(type: string, block: Buffer): void {
-    const prefix = textAt(block, 345, 155);
-    const short = `${prefix && `${prefix}/`}${textAt(block, 0, shortNameChars)}`;
+  #entry(type: TarEntry['type'], block: Buffer): void {
+    const prefix = readText(block, 'prefix');
+    const short = `${prefix && `${prefix}/`}${readText(block, 'name')}`;
     // With a long name, the header contains a truncated copy for old extractors.
     const isCut = short.length >= shortNameChars - 1 && this.#names.some((name) => name.startsWith(short));
     const names = [...this.#names, ...(isCut ? [] : [short])];
     for (const name of names) {
-      if (type !== '5' && name.endsWith('/')) throw broken('a file has the name of a folder');
+      if (type !== 'folder' && name.endsWith('/')) throw broken('a file has the name of a folder');
       if (this.#links.has(this.#checked(name))) throw refused(name, 'was a link before');
     }
     if (meetsLink(partsOf(short).slice(0, isCut ? -1 : undefined), this.#cutLinks))
       throw refused(short, 'is behind a link');
     // A hard link may point to a symlink.
-    if (type === '1') {
-      const target = textAt(block, 157, shortNameChars);
+    if (type === 'hardLink') {
+      const target = readText(block, 'target');
       const isTargetCut = target.length >= shortNameChars - 1 && this.#targets.some((name) => name.startsWith(target));
       for (const name of [...this.#targets, ...(isTargetCut ? [] : [target])]) this.#checked(name);
     }
-    if (type !== '1' && type !== '2') return;
+    if (type !== 'hardLink' && type !== 'link') return;
     for (const name of isCut ? [...names, short] : names) {
       (names.includes(name) ? this.#links : this.#cutLinks).add(partsOf(name).join('/'));
       this.#linkChars += name.length;

@@ -12,7 +12,8 @@ export function shareLookups({ images }: Client, requests: readonly LookupReques
   const byImage = Map.groupBy(requests, ({ image }) => image);
   const given = new Map<string, Promise<ApiDistribution>>();
   const stored = new Map<string, Promise<ServiceDistribution>>();
-  // A lookup with a time limit may end early, which must not end one that has none.
+  // Lookups with and without a time limit share no request. If they did, the first one's limit
+  // would also abort a service that has to wait for the registry's answer.
   const getKey = (image: string, signal: AbortSignal | undefined, login = ''): string =>
     `${image} ${signal === undefined} ${login}`;
   const shared: LookupClient['images'] = {

@@ -30,7 +30,10 @@ interface Rank {
   readonly graceMs: number;
 }
 
-/** The tasks that cannot run elsewhere are `other`, `site` or `database`. */
+/**
+ * Lower tiers stop first. `movable` tasks lead, since another node replaces them at once. The rest
+ * stay down until the host is back, so sites serve as long as they can, and databases outlast them.
+ */
 const tiers = { movable: 0, other: 1, site: 2, database: 3 } as const;
 
 /**

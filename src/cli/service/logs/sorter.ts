@@ -26,6 +26,45 @@ function* cutIntoBatches<Line extends Sortable>(lines: readonly Line[]): Generat
   }
 }
 
+type Source<Line> = AsyncIterator<readonly Line[]> | Iterator<readonly Line[]>;
+
+/** A sorted run in a merge. */
+interface Head<Line> {
+  readonly source: Source<Line>;
+  /** What is left of the run's present batch, reversed, so that `pop` gives the next line. */
+  lines: Line[];
+}
+
+async function readBatch<Line>(source: Source<Line>): Promise<Line[]> {
+  return ((await source.next()).value ?? []).toReversed();
+}
+
+/** Finds the run whose next line sorts first. Of equal ones, the earlier run wins. */
+function findFirst<Line extends Sortable>(heads: readonly Head<Line>[]): Head<Line> {
+  const getKey = ({ lines }: Head<Line>): string => lines.at(-1)?.key ?? '';
+  return heads.reduce((best, head) => (getKey(head) < getKey(best) ? head : best));
+}
+
+/**
+ * Merges sorted runs, with one batch of each in memory. It takes lines until one run's batch is
+ * used up, since that run's next batch may begin with the next line.
+ */
+async function* merge<Line extends Sortable>(sources: readonly Source<Line>[]): AsyncGenerator<readonly Line[]> {
+  let heads = await Promise.all(sources.map(async (source) => ({ source, lines: await readBatch(source) })));
+  for (;;) {
+    heads = heads.filter(({ lines }) => lines.length > 0);
+    if (heads.length === 0) return;
+    const batch: Line[] = [];
+    let first: Head<Line>;
+    do {
+      first = findFirst(heads);
+      batch.push(first.lines.pop() as Line);
+    } while (first.lines.length > 0);
+    yield batch;
+    first.lines = await readBatch(first.source);
+  }
+}
+
 /** Chooses where runs are written. Debian 13 keeps /tmp in memory. */
 export function chooseSortFolder(env: Readonly<Record<string, string | undefined>>): string {
   return env['TMPDIR'] || '/var/tmp';
@@ -67,22 +106,7 @@ export class LogSorter<Line extends Sortable> {
     ];
     this.#clear();
     try {
-      const next = async (source: (typeof sources)[number]): Promise<Line[]> =>
-        ((await source.next()).value ?? []).toReversed();
-      let heads = await Promise.all(sources.map(async (source) => ({ source, lines: await next(source) })));
-      const keyOf = ({ lines }: (typeof heads)[number]) => lines.at(-1)?.key ?? '';
-      for (;;) {
-        heads = heads.filter(({ lines }) => lines.length > 0);
-        if (heads.length === 0) return;
-        const batch: Line[] = [];
-        let first: (typeof heads)[number];
-        do {
-          first = heads.reduce((best, head) => (keyOf(head) < keyOf(best) ? head : best));
-          batch.push(first.lines.pop() as Line);
-        } while (first.lines.length > 0);
-        yield batch;
-        first.lines = await next(first.source);
-      }
+      yield* merge(sources);
     } finally {
       for (const file of files) file.destroy();
     }

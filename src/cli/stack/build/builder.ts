@@ -1,7 +1,7 @@
 /** Docker, podman or buildah on the user's machine, as far as they build and save one image. */
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { type FileHandle, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { type FileHandle, mkdtempDisposable, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { isAbsolute, join, resolve } from 'node:path';
 import { ClusterError } from '../../../lib/errors.ts';
@@ -103,16 +103,12 @@ interface Job {
  * machine it may not reach the cluster. Returns the reason if the build has failed. Without
  * `progress`, the reason includes the builder's last output.
  */
-export async function buildImage(builder: Builder, build: Build, progress: Job): Promise<string | undefined> {
-  if (build.dockerfileText === undefined) return buildAndSave(builder, build, progress);
-  const folder = await mkdtemp(join(tmpdir(), 'tscluster-build-'));
-  try {
-    const dockerfile = join(folder, 'Dockerfile');
-    await writeFile(dockerfile, build.dockerfileText);
-    return await buildAndSave(builder, { ...build, dockerfile }, progress);
-  } finally {
-    await rm(folder, { recursive: true });
-  }
+export async function buildImage(builder: Builder, build: Build, job: Job): Promise<string | undefined> {
+  if (build.dockerfileText === undefined) return buildAndSave(builder, build, job);
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'tscluster-build-'));
+  const dockerfile = join(folder.path, 'Dockerfile');
+  await writeFile(dockerfile, build.dockerfileText);
+  return await buildAndSave(builder, { ...build, dockerfile }, job);
 }
 
 async function buildAndSave(
@@ -172,7 +168,8 @@ function run(
   // On a terminal, a builder draws its own progress.
   const shown = progress?.isTTY === true ? process.stderr.fd : 'pipe';
   const signal = limitMs === undefined ? undefined : AbortSignal.timeout(limitMs);
-  // buildah draws on standard error, and prints the false warning among its steps.
+  // buildah prints its steps on standard output, with the warning that `dropPlatformArguments`
+  // corrects, so that stream needs a pipe. Its progress bars, on standard error, keep the terminal.
   const steps = dialect === 'buildah' ? 'pipe' : shown;
   const child = spawn(name, args, { env, stdio: ['ignore', stdout ?? steps, shown], signal });
   let output = '';

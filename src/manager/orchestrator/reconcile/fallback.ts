@@ -19,8 +19,8 @@ import { awaitsUpdateLoop } from './handover.ts';
 import { assignRoles } from './pair.ts';
 
 /**
- * Returns the task whose spec the slot goes on with once its update has paused. `inSlot`: the slot's
- * tasks, oldest first.
+ * Returns the task whose spec the slot goes on with once its update has paused. `inSlot`: the
+ * slot's tasks, oldest first.
  */
 export function findFallback(inSlot: readonly Task[], context: SlotContext): Task | undefined {
   const { service, view } = context;
