@@ -13,7 +13,7 @@ let hosts: Hosts;
 let host: Host;
 
 beforeAll(async () => {
-  hosts = await Hosts.up({ prefix: 'tsl', network: '10.87.0', count: 1 });
+  hosts = await Hosts.up({ prefix: 'tsl', network: '10.208.0', count: 1 });
   host = hosts.host(1);
   await serveLocalImages(hosts);
   await host.start();

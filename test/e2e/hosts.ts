@@ -10,7 +10,7 @@ import { randomUUID } from 'node:crypto';
 import { existsSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, watch, writeFileSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
+import { networkInterfaces, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
@@ -387,6 +387,7 @@ export class Hosts {
   static async up(options: HostsOptions): Promise<Hosts> {
     const hosts = new Hosts(options);
     await hosts.down(); // what a killed or a kept run left
+    hosts.#refuseTakenNetwork();
     try {
       await hosts.#plug();
       await hosts.startContainerd(hosts.dir);
@@ -448,6 +449,16 @@ export class Hosts {
     for (const host of this.hosts) await removeRemains(host);
     await removeNamespaces(this.options.prefix);
     await removeFolder(this.dir);
+  }
+
+  /**
+   * With a second link on the hosts' network, this machine would answer them on that link, and
+   * their requests would time out minutes later.
+   */
+  #refuseTakenNetwork(): void {
+    for (const [link, addresses = []] of Object.entries(networkInterfaces()))
+      if (addresses.some(({ address }) => address === this.outside))
+        throw new Error(`link ${link} has ${this.outside} already: end the run that made it, or delete it`);
   }
 
   async #plug(): Promise<void> {
