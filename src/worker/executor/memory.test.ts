@@ -112,3 +112,26 @@ test('of a long log the newest lines are kept, and who follows it misses none', 
   const kept = await clock.settle(read(false));
   expect([kept[0], kept.at(-1)]).toEqual([5_001, 12_000]);
 });
+
+test.each(['exit', 'shutdown', 'halt', 'reboot', 'never started'])(
+  'a container frees its address when it ends, although its task stays: %s',
+  async (end) => {
+    const clock = new VirtualClock();
+    const executor = new MemoryExecutor({ clock, random: seededRandom(1), networksMs: [1, 1] });
+    await clock.settle(executor.networks.apply(networkState));
+    const { signal } = new AbortController();
+    const prepare = async (id: string) => {
+      const controller = executor.controller(assignedTask(id), { secret: () => undefined, config: () => undefined });
+      await clock.settle(controller.prepare(signal));
+      expect((await controller.status())?.gateway).toBe('172.28.0.2');
+      return controller;
+    };
+    const first = await prepare('first');
+    if (end !== 'never started') await clock.settle(first.start(signal));
+    if (end === 'exit') executor.exit('first', 0);
+    else if (end === 'reboot') executor.reboot();
+    else await clock.settle(end === 'halt' ? first.halt() : first.shutdown());
+    await prepare('second');
+    expect(await executor.existing()).toEqual(['first', 'second']);
+  },
+);
