@@ -58,11 +58,20 @@ export class Responder {
    */
   error(reply: FastifyReply, error: unknown, method: string, url: string): FastifyReply {
     const { status, message } = describe(error, reply.request);
-    if (status === 500) this.#log.error('request failed', { method, path: url.split('?', 1)[0], error: message });
+    if (status === 500 && !hasClientLeft(reply))
+      this.#log.error('request failed', { method, path: url.split('?', 1)[0], error: message });
     const details = encodeDetails(detailsOf(error));
     if (details !== undefined) void reply.header(detailsHeader, details);
     return this.json(reply, { message }, status);
   }
+}
+
+/**
+ * Whether the client has closed its connection. That ends the request's streams to nodes, so an
+ * error that follows, such as a node's missing answer, is nobody's failure.
+ */
+export function hasClientLeft({ raw }: FastifyReply): boolean {
+  return raw.destroyed || raw.socket?.destroyed === true;
 }
 
 function describe(error: unknown, request: FastifyRequest): { status: number; message: string } {

@@ -9,6 +9,7 @@ import type { CopyRequest, FromNode, NodeStream, PathStat } from '../../model/me
 import { noSuchFile } from '../../model/messages/node-stream.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { flag, param, pathId } from '../query.ts';
+import { hasClientLeft } from '../respond.ts';
 import { streamReply } from '../stream.ts';
 import { pass } from '../upgrade.ts';
 import { checkedArchive } from './archive-check.ts';
@@ -52,7 +53,7 @@ export function addContainerArchiveHandlers(app: FastifyInstance, context: ApiCo
   app.get('/containers/:id/archive', async (request, reply) => {
     const { run, name, record, headers } = await begin('pack', request, reply);
     record('archive-path');
-    const archive = await begun(checkedArchive(run(), name), (error) => {
+    const archive = await begun(reply, checkedArchive(run(), name), (error) => {
       context.log.warn('a copy out of a container broke off', { container: pathId(request), reason: messageOf(error) });
     });
     const all = { ...headers, 'content-type': 'application/x-tar' };
@@ -145,9 +146,10 @@ function statHeader(name: string, { mode, size, changedAt, linkTarget }: PathSta
 
 /**
  * Waits for the first chunk, so that an early failure can still become an HTTP error. A later
- * failure only cuts the connection, and goes to `onFailure`.
+ * failure only cuts the connection, and goes to `onFailure` unless the client has left.
  */
 export async function begun(
+  reply: FastifyReply,
   archive: AsyncGenerator<Buffer>,
   onFailure: (error: unknown) => void,
 ): Promise<AsyncIterable<Buffer>> {
@@ -157,7 +159,7 @@ export async function begun(
     try {
       yield* archive;
     } catch (error) {
-      onFailure(error);
+      if (!hasClientLeft(reply)) onFailure(error);
       throw error;
     }
   })();

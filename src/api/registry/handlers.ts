@@ -18,7 +18,7 @@ import { callerOf } from '../access/rights.ts';
 import { type ApiContext, manager } from '../context.ts';
 import { httpStatus } from '../errors.ts';
 import { param } from '../query.ts';
-import type { Headers } from '../respond.ts';
+import { type Headers, hasClientLeft } from '../respond.ts';
 
 const stackLengthMax = 255;
 
@@ -60,24 +60,18 @@ const json = { 'content-type': 'application/json' };
 
 export function addRegistryHandlers(app: FastifyInstance, context: ApiContext): void {
   const common = { ...context.respond.common, 'docker-distribution-api-version': 'registry/2.0' };
-  const send = (reply: FastifyReply, { status, headers, body }: Answer) => {
-    // The rest of the request is read and dropped. Closing a connection with unread bytes resets
-    // it, and the client would miss the reason.
-    reply.request.raw
-      .unpipe()
-      .on('data', () => {})
-      .resume();
-    return reply
+  const send = (reply: FastifyReply, { status, headers, body }: Answer) =>
+    reply
       .code(status)
       .headers({ ...common, ...headers })
       .send(body);
-  };
   app.register(async (scope) => {
     scope.removeAllContentTypeParsers();
     scope.addContentTypeParser('*', (_request, _body, done) => done(null));
     scope.setErrorHandler((error, { method }, reply) => {
       const answer = failure(toClusterError(error));
-      if (answer.status === 500) context.log.error('request failed', { method, path: '/v2/', error: messageOf(error) });
+      if (answer.status === 500 && !hasClientLeft(reply))
+        context.log.error('request failed', { method, path: '/v2/', error: messageOf(error) });
       return send(reply, answer);
     });
     scope.get('/v2', async (_request, reply) => {

@@ -4,7 +4,7 @@ import type { FastifyInstance, InjectOptions } from 'fastify';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { Histogram } from '../../lib/histogram.ts';
-import { silentLog } from '../../lib/log.ts';
+import { type Log, silentLog } from '../../lib/log.ts';
 import { seededRandom } from '../../lib/random.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { CertificateAuthority } from '../../manager/ca/ca.ts';
@@ -284,10 +284,11 @@ export interface Answer {
 export class TestApi {
   readonly node: FakeNode;
   readonly app: FastifyInstance;
+  readonly log: Log = { ...silentLog };
 
   constructor(start?: number) {
     this.node = new FakeNode(start);
-    this.app = createApi({ node: this.node, clock: this.node.clock, log: silentLog, version: '0.1.0' });
+    this.app = createApi({ node: this.node, clock: this.node.clock, log: this.log, version: '0.1.0' });
   }
 
   static async make(start?: number): Promise<TestApi> {
