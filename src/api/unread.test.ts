@@ -118,8 +118,12 @@ test.each([
   const [asked, left] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   api.app.server.once('connection', (socket) => socket.once('close', left.resolve));
   api.node.images = {
-    blobSize: () => (asked.resolve(), left.promise.then(() => 1)),
-    readBlob: () => [Buffer.from('x')],
+    blobSize: async () => 1,
+    async *readBlob() {
+      asked.resolve();
+      await left.promise;
+      yield Buffer.from('x');
+    },
   };
   api.node.openStream = async () => {
     const { left: far, right: near } = memoryDuplex(realClock);
