@@ -6,6 +6,7 @@ import { batchStepsMax } from '../../src/manager/controlapi/batches.ts';
 import { type ControlApiOptions, createControlApi } from '../../src/manager/controlapi/index.ts';
 import { World } from '../../src/manager/orchestrator/testing/world.ts';
 import { State } from '../../src/manager/store/state.ts';
+import { findHistory, findPoint } from '../../src/model/releases/deploys.ts';
 import { usesVersion } from '../../src/model/services/file-versions.ts';
 import { ownLabels, stackLabel } from '../../src/model/services/labels.ts';
 import type { ServiceSpec } from '../../src/model/spec.ts';
@@ -209,6 +210,17 @@ describe('a refusal comes before the first write', () => {
     await write();
   });
 
+  test('of a plan that makes a stack too large for a full history, from its first deploy on', async () => {
+    const { call, describeService } = await openStack(0);
+    const check = (count: number, largestBytes: number) => {
+      const services = upTo(count).map((at) => ({ spec: describeService(at, 'app:1', at === 7 ? largestBytes : 80) }));
+      return call('plan.check', { stack: 'shop', services });
+    };
+    await expect(check(2_000, 80)).rejects.toThrow(/^stack shop has too many .* have 2000, .* room for 15\d\d beside/);
+    await expect(check(100, 490_000)).rejects.toThrow(/have 100, .* room for 6\d beside its largest spec, that of s7/);
+    await check(60, 490_000);
+  });
+
   test('of a plan whose second service is too large, or was so before', async () => {
     const { call, describeService, get, inflate } = await openStack(2);
     const check = (bytes: number) =>
@@ -219,6 +231,35 @@ describe('a refusal comes before the first write', () => {
     await inflate(1, 1_000_000);
     await expect(check(80)).rejects.toThrow(/^failed to update service s1: .* at most 1.5 MiB/);
   });
+});
+
+test('a stack without room for a full history gets its fix and keeps a shorter one, but may not grow', async () => {
+  const { call, describeService, get, stepOf, act, list } = await openStack(150, 80);
+  const describe = (at: number, deploy: number) =>
+    describeService(at, `app:${deploy}`, at === 0 && deploy >= 10 ? 490_000 : 80);
+  const write = (at: number, deploy: number) =>
+    call('service.update', {
+      id: `s${at}`,
+      version: get(at).meta.version,
+      spec: describe(at, deploy),
+      step: stepOf(deploy, at),
+    });
+  const listDeploys = () => findHistory(list())?.deploys.map(({ number }) => number);
+  for (let deploy = 2; deploy <= 10; deploy++) for (const at of upTo(150)) await write(at, deploy);
+  expect(listDeploys()).toHaveLength(10);
+  // As after a rollback, each service now has a revision that no deploy has.
+  await act('restart');
+  const check = (added: number[], removedServices: string[] = []) => {
+    const services = [{ id: get(0).id, spec: describe(0, 11) }, ...added.map((at) => ({ spec: describe(at, 11) }))];
+    return call('plan.check', { stack: 'shop', services, removedServices });
+  };
+  await expect(check([150])).rejects.toThrow('too many services: it would have 151');
+  await check([150], ['s149']);
+  await check([]);
+  await write(0, 11);
+  expect(listDeploys()).toEqual([8, 9, 10, 11]);
+  for (const service of list())
+    expect([8, 9, 10].map((deploy) => findPoint(service, deploy)?.revision)).toEqual([8, 9, 10]);
 });
 
 test('the largest spec can be updated and rolled back, and a larger one that exists can be scaled', async () => {
