@@ -36,7 +36,8 @@ export async function tree(prefix: string, { bundles, runtime, epochS }: Content
   const dependencies = collectLicences(bundles.flatMap(({ inputs }) => inputs));
   return {
     ...Object.fromEntries(Object.entries(programFiles(bundles)).map(([path, data]) => [`${lib}/${path}`, data])),
-    [launcher]: `#!${prefix}/${lib}/node --\n${template('launcher.cjs')}`,
+    // Without `env -S`, Linux would pass both flags as one word.
+    [launcher]: `#!/usr/bin/env -S ${prefix}/${lib}/node --disable-warning=ExperimentalWarning --\n${template('launcher.cjs')}`,
     [`${lib}/node`]: runtime.program,
     [`${lib}/package.json`]: packageJson({ isPackaged: true }),
     [`${lib}/daemon.env`]: defaultSettings(),

@@ -5,5 +5,5 @@ import { programFiles, writeFiles } from './tree.ts';
 
 writeFiles(installedPath('dist/bundle'), {
   ...programFiles(await bundles()),
-  'bin/tscluster': "#!/usr/bin/env -S node --\nrequire('../dist/cli/main.js');\n",
+  'bin/tscluster': "#!/usr/bin/env -S node --disable-warning=ExperimentalWarning --\nrequire('../dist/cli/main.js');\n",
 });

@@ -207,6 +207,11 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
     expect(stderr).toMatch(/cache for \S+ ?\S*\/daemon\.js was accepted/);
   });
 
+  test("start their own Node.js without warnings about the daemon's experimental calls", () => {
+    const [firstLine] = readFileSync(`${dir}/usr/bin/tscluster`, 'utf8').split('\n');
+    expect(firstLine).toBe('#!/usr/bin/env -S /usr/lib/tscluster/node --disable-warning=ExperimentalWarning --');
+  });
+
   test('hold their bundles in ASCII, which V8 keeps in one byte per character', () => {
     for (const { name, code } of bundled) expect(Buffer.byteLength(code), name).toBe(code.length);
   });

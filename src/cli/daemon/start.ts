@@ -22,7 +22,8 @@ export async function startDaemon(request: DaemonStart): Promise<DaemonStarted> 
   const logFile = join(request.dataDir, 'daemon.log');
   const log = openSync(logFile, 'a', 0o600);
   const main = process.argv[1] ?? '';
-  const nodeFlags = ['--max-semi-space-size=4', ...process.execArgv]; // as in the systemd unit
+  // As in the systemd unit, and in the first line of `tscluster`.
+  const nodeFlags = ['--max-semi-space-size=4', '--disable-warning=ExperimentalWarning', ...process.execArgv];
   const child = spawn(process.execPath, [...nodeFlags, main, 'daemon', ...request.args], {
     detached: true,
     stdio: ['ignore', log, log],
