@@ -98,7 +98,7 @@ const node = await RaftNode.open<number>({
   bootstrap: { voters: [1, 2, 3], outgoing: [], learners: [], learnersNext: [], autoLeave: false },
   ...(config.snapshotEveryEntries === undefined
     ? {}
-    : { snapshotEveryEntries: config.snapshotEveryEntries, snapshotEveryBytes: 2 ** 40 }),
+    : { snapshotEveryEntries: config.snapshotEveryEntries, snapshotEveryBytes: 2 ** 40, earlySnapshotBytes: Infinity }),
 });
 node.onFault((fault) => {
   console.error(fault);

@@ -13,9 +13,11 @@ import type { Metrics } from './metrics.ts';
 import type { Settings } from './options.ts';
 import type { Outcome, Waiter } from './pending.ts';
 import { PendingEntries } from './pending.ts';
+import type { SnapshotSize } from './snapshot-size.ts';
 
 interface ApplierHost extends Pick<LoopHost, 'run' | 'fail'> {
   readonly metrics: Metrics;
+  readonly snapshotSize: SnapshotSize;
   /** The state machine's last entry at startup. */
   readonly applied: EntryId;
   readonly conf: ConfState;
@@ -132,7 +134,7 @@ export class Applier<R> {
   async #restoreNow(snapshot: SnapshotMeta): Promise<void> {
     const { snapshots, machine, log } = this.#settings;
     const { chunks } = await snapshots.open(snapshot.id).catch(rethrow);
-    await machine.restore(snapshot, chunks);
+    await machine.restore(snapshot, this.#host.snapshotSize.measure(chunks));
     await log.compact(snapshot.index).catch(rethrow);
     // Several later ones may wait for their restore. The last of them removes the rest.
     if (!this.#host.isSuperseded(snapshot)) await snapshots.prune(1, snapshot.id).catch(rethrow);

@@ -41,7 +41,8 @@ export interface Parts<R> {
   readonly transfer: Transfer;
 }
 
-export function partsOf<R>(settings: Settings<R>, { log, from, applied }: RecoveredNode, host: LoopHost): Parts<R> {
+export function partsOf<R>(settings: Settings<R>, recovered: RecoveredNode, host: LoopHost): Parts<R> {
+  const { log, from, applied, snapshotSize } = recovered;
   const core = new RaftCore(coreConfigOf(settings), log, from);
   const metrics = new Metrics();
   const outbox = new Outbox(settings, metrics);
@@ -49,13 +50,14 @@ export function partsOf<R>(settings: Settings<R>, { log, from, applied }: Recove
     ...host,
     metrics,
     applied,
+    snapshotSize,
     conf: from.conf,
     beforeConfig: () => outbox.flushAll(),
     isSuperseded: (snapshot): boolean => compaction.isSuperseded(snapshot),
   });
   const sent = () => void compaction.prune().catch(host.fail);
   const sender = new SnapshotSender(settings, core, { ...host, metrics, sent });
-  const compaction = new Compaction(settings, { ...host, core, log, applier, metrics, sender });
+  const compaction = new Compaction(settings, { ...host, core, log, applier, metrics, sender, snapshotSize });
   return {
     core,
     log,

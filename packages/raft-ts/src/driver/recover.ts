@@ -8,12 +8,14 @@ import type { LogBatch, OpenedLog } from '../ports.ts';
 import { forceNewCluster } from '../wal/recovery.ts';
 import { MemoryLog } from './memory-log.ts';
 import { current, type Settings } from './options.ts';
+import { SnapshotSize } from './snapshot-size.ts';
 
 export interface RecoveredNode {
   readonly log: MemoryLog;
   readonly from: Recovered;
   /** The last entry in the state machine. */
   readonly applied: EntryId;
+  readonly snapshotSize: SnapshotSize;
 }
 
 /**
@@ -33,9 +35,10 @@ export async function recover<R>(settings: Settings<R>): Promise<RecoveredNode> 
 async function resume<R>(settings: Settings<R>, found: OpenedLog): Promise<RecoveredNode> {
   let opened = found;
   const { bootstrap, keepEntries } = settings;
+  const snapshotSize = new SnapshotSize();
   if (settings.forceNewCluster) opened = await continueAlone(settings, opened);
   if (isEmpty(opened) && bootstrap !== undefined) opened = await startCluster(settings, bootstrap);
-  else await restoreFrom(settings, opened.snapshot);
+  else await restoreFrom(settings, opened.snapshot, snapshotSize);
   const { term, index, conf } = opened.snapshot ?? { term: 0, index: 0, conf: emptyConf };
   const last = opened.entries.at(-1)?.index ?? index;
   // The commit index on disk lags, so the snapshot may be newer. It is never beyond the log.
@@ -45,7 +48,12 @@ async function resume<R>(settings: Settings<R>, found: OpenedLog): Promise<Recov
   const from: Recovered = { hardState, conf, applied: index };
   // One entry more than `keepEntries` is taken, because the log uses only the term of the first.
   const retained = (opened.retained ?? []).slice(-current(keepEntries) - 1);
-  return { log: new MemoryLog(opened.snapshot, opened.entries, retained), from, applied: { term, index } };
+  return {
+    log: new MemoryLog(opened.snapshot, opened.entries, retained),
+    from,
+    applied: { term, index },
+    snapshotSize,
+  };
 }
 
 function isEmpty(opened: OpenedLog): boolean {
@@ -83,8 +91,12 @@ function withBatch(opened: OpenedLog, { hardState, entries }: LogBatch): OpenedL
   return { ...opened, hardState: hardState ?? opened.hardState, entries: [...kept, ...entries] };
 }
 
-async function restoreFrom<R>(settings: Settings<R>, snapshot: SnapshotMeta | undefined): Promise<void> {
+async function restoreFrom<R>(
+  settings: Settings<R>,
+  snapshot: SnapshotMeta | undefined,
+  size: SnapshotSize,
+): Promise<void> {
   if (snapshot === undefined) return;
   const { chunks } = await settings.snapshots.open(snapshot.id);
-  await settings.machine.restore(snapshot, chunks);
+  await settings.machine.restore(snapshot, size.measure(chunks));
 }
