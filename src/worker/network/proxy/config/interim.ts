@@ -3,8 +3,17 @@
  * answer as the end of the message, which cuts a final answer in the same buffer.
  */
 
-/** A filter in Lua that removes the mark. */
-export const interimFilter = `local Filter = { id = "interim", flags = filter.FLT_CFG_FL_HTX }
+/**
+ * A filter in Lua that removes the mark. HAProxy 2.6 gives each Lua state 3 MB of tables about its
+ * backends, and Lua lets garbage grow in proportion. So the file first drops those tables, also in
+ * the shared state, which has the number 0 and runs no filter.
+ */
+export const interimFilter = `core.register_init(function()
+  core.proxies, core.backends, core.frontends = nil, nil, nil
+  collectgarbage()
+end)
+if core.thread == 0 then return end
+local Filter = { id = "interim", flags = filter.FLT_CFG_FL_HTX }
 Filter.__index = Filter
 function Filter:new() return setmetatable({}, Filter) end
 function Filter:http_headers(txn, answer)
