@@ -14,7 +14,6 @@ import { Volumes } from '../src/worker/storage/volumes.ts';
 import { must, until } from '../test/e2e/hosts.ts';
 import { judge, median } from './swarm/report.ts';
 
-const rounds = 3;
 /** Without reflinks, the goal is the time of `cp -a`. */
 const reflinkGoalSeconds = 2;
 const data = 'disk/data/_data';
@@ -100,7 +99,7 @@ function pauseOf(server: number): Pause {
 }
 
 /** Random updates and a checkpoint before each round change every file of the large table. */
-export async function pauseOfPostgres(type: string, gb: number): Promise<void> {
+export async function pauseOfPostgres(type: string, gb: number, rounds: number): Promise<void> {
   const bin = `/usr/lib/postgresql/${readdirSync('/usr/lib/postgresql').at(-1)}/bin`;
   await Disk.with(type, 2 + gb * 2.5, async (disk) => {
     const client = `-h ${disk.root}/sockets -U postgres postgres`;
@@ -115,7 +114,7 @@ export async function pauseOfPostgres(type: string, gb: number): Promise<void> {
       const writer = runAsPostgres(disk, `${bin}/pgbench -n -R 50 -T 3600 ${client}`);
       await settled;
       const checkpoint = () => sleep(2_000).then(() => disk.sh(`${bin}/psql -c checkpoint ${client}`));
-      await measurePostgres(disk, { type, checkpoint, pause: pauseOf(server.pid) }).finally(writer.end);
+      await measurePostgres(disk, { type, rounds, checkpoint, pause: pauseOf(server.pid) }).finally(writer.end);
     } finally {
       await server.end();
     }
@@ -124,11 +123,12 @@ export async function pauseOfPostgres(type: string, gb: number): Promise<void> {
 
 interface Database {
   readonly type: string;
+  readonly rounds: number;
   readonly checkpoint: () => Promise<unknown>;
   readonly pause: Pause;
 }
 
-async function measurePostgres(disk: Disk, { type, checkpoint, pause }: Database): Promise<void> {
+async function measurePostgres(disk: Disk, { type, rounds, checkpoint, pause }: Database): Promise<void> {
   const [pauses, copies, rooms]: [number[], number[], number[]] = [[], [], []];
   const gbOf = async (folder: string) => Number.parseInt(await disk.sh(`du -sb ${folder}`), 10) / 1e9;
   const changed = `cd ${data}; find . -type f -newerct '${settleMs / 1000} seconds ago' -print0`;

@@ -12,13 +12,12 @@ import { type RestingFiles, withRestingFiles } from './resting-files.ts';
 import { packagedCommand } from './swarm/packaged.ts';
 import { compare, type Figures, jsonLine, table } from './swarm/report.ts';
 
-const roundCount = 3;
 const fileSize = '10MB';
 
 /** Case of the targets → figure, for each side. */
 type Round = Readonly<Record<'ours' | 'alone', Readonly<Record<string, number>>>>;
 
-export async function transfers(gb: number): Promise<void> {
+export async function transfers(gb: number, roundCount: number): Promise<void> {
   const command = await packagedCommand();
   const rounds: Round[] = [];
   while (rounds.length < roundCount) rounds.push(await runRound(command, { mb: gb * 1000, fileSize }));

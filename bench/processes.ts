@@ -36,12 +36,19 @@ export async function measureWork(
   return { ms: performance.now() - began, cpuMs: sum(pids.map(ownMs)) - usedBefore };
 }
 
+/** In MB (10^6 bytes). */
+export interface HostMemory {
+  readonly totalMb: number;
+  /** The part that is not pages of files, and that the kernel therefore cannot drop. */
+  readonly anonymousMb: number;
+}
+
 /**
- * In MB (10^6 bytes), of every process whose command names the data directory, and of all that
- * those have started. A mapped file counts once, as in the process that has most of it resident.
- * The kernel's proportional figure would divide it among the test hosts.
+ * Sums every process whose command names the data directory, and all that those have started. A
+ * mapped file counts once, as in the process that has most of it resident. The kernel's
+ * proportional figure would divide it among the test hosts.
  */
-export function hostMemoryMb(dataDir: string): number {
+export function measureHostMemory(dataDir: string): HostMemory {
   let ownKib = 0;
   const sharedKib = new Map<string, number>();
   for (const pid of withDescendants((one) => read(`/proc/${one}/cmdline`).includes(dataDir))) {
@@ -51,7 +58,8 @@ export function hostMemoryMb(dataDir: string): number {
       sharedKib.set(place, Math.max(sharedKib.get(place) ?? 0, Number(resident) - Number(own)));
     }
   }
-  return ((ownKib + sum([...sharedKib.values()])) * 1024) / 1e6;
+  const totalKib = ownKib + sum([...sharedKib.values()]);
+  return { totalMb: (totalKib * 1024) / 1e6, anonymousMb: (ownKib * 1024) / 1e6 };
 }
 
 function withDescendants(isRoot: (pid: number) => boolean): readonly number[] {

@@ -5,7 +5,8 @@ import type { AddressInfo } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { must } from '../../test/e2e/hosts.ts';
 import { call } from '../../test/e2e/truth.ts';
-import { hostMemoryMb, sum, totalMs } from '../processes.ts';
+import { measureHostMemory, sum, totalMs } from '../processes.ts';
+import { median } from './report.ts';
 import { createService, removeService, serviceSpec } from './services.ts';
 import type { Ground } from './subject.ts';
 
@@ -15,7 +16,10 @@ const names = Array.from({ length: 30 }, (_, at) => `resting${at}`);
  * rest.
  */
 const settlingMs = 120_000;
-const windowMs = 60_000;
+/** V8 may still collect 160 s after the last work. The median of six windows leaves that out. */
+const windows = { count: 6, ms: 20_000 };
+/** The memory after the load is read after so many windows: three minutes after the last change. */
+const windowsBeforeMemory = 3;
 
 /**
  * Gives the memory of a host a minute after ten tasks have started, and its client has listed them.
@@ -24,15 +28,18 @@ export async function restAfterDeploy(ground: Ground): Promise<Record<string, nu
   const [program = '', ...args] = ground.client;
   await createService(ground, serviceSpec(ground, 'resting', 10));
   await must(program, [...args, '-H', `unix://${ground.leader.socket}`, 'service', 'ls']);
-  await pause(windowMs);
-  const memory = measureMemoryMb(ground);
+  await pause(60_000);
+  const memory = measureMemory(ground, 'memory');
   await removeService(ground, 'resting', 10);
-  return { memory };
+  return memory;
 }
 
-/** Gives the figure of the host that uses most. */
-function measureMemoryMb({ hosts }: Ground): number {
-  return Math.max(...hosts.hosts.map(({ dir }) => hostMemoryMb(`${dir}/data`)));
+/** Gives the total and the anonymous memory of the host that uses most, as figures of this case. */
+function measureMemory({ hosts }: Ground, name: string): Record<string, number> {
+  const { totalMb, anonymousMb } = hosts.hosts
+    .map(({ dir }) => measureHostMemory(`${dir}/data`))
+    .reduce((most, one) => (one.totalMb > most.totalMb ? one : most));
+  return { [name]: totalMb, [`${name} anonymous`]: anonymousMb };
 }
 
 /**
@@ -46,13 +53,17 @@ export async function restWithServices(ground: Ground): Promise<Record<string, n
   try {
     for (const name of names) await createService(ground, serviceSpec(ground, name, 1));
     await pause(settlingMs);
-    const before = measureUsedMs();
-    await pause(windowMs);
-    const resting = (100 * (measureUsedMs() - before)) / windowMs;
-    const memoryMb = measureMemoryMb(ground);
+    const shares: number[] = [];
+    let memory = {};
+    while (shares.length < windows.count) {
+      const before = measureUsedMs();
+      await pause(windows.ms);
+      shares.push((100 * (measureUsedMs() - before)) / windows.ms);
+      if (shares.length === windowsBeforeMemory) memory = measureMemory(ground, 'memory after');
+    }
     for (const name of names.slice(1)) await call(leader, 'DELETE', `/services/${name}`);
     await removeService(ground, 'resting0', names.length);
-    return { resting, 'memory after': memoryMb };
+    return { resting: median(shares) ?? 0, ...memory };
   } finally {
     await stopNotifying?.();
   }

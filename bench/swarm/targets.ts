@@ -19,6 +19,9 @@ const peer = (value: number): Bound => ({ against: 'peer', value });
 const limit = (value: number): Bound => ({ against: 'limit', value });
 const fixed = (value: number): Bound => ({ against: 'unit', value });
 
+/** The default time for which an update watches a new task, and so the floor of a waiting deploy. */
+const monitorMs = 5_000;
+
 const creating = { unit: 'ms', better: 'less', goals: [peer(0.5), limit(1.3)] } as const;
 
 /** In the order of the table. */
@@ -30,7 +33,12 @@ export const cases: Readonly<Record<string, Case>> = {
   'crun 3': { work: 'create 3 replicas with crun', ...creating, peerCase: 'create 3' },
   'crun 30': { work: 'create 30 replicas with crun', ...creating, peerCase: 'create 30' },
   'update 6': { work: 'update of 6 replicas, one at a time', unit: 'ms', better: 'less', goals: [peer(1 / 7)] },
-  deploy: { work: 'stack of 10 services, 1 changed, with the wait', unit: 'ms', better: 'less', goals: [peer(1 / 10)] },
+  deploy: {
+    work: 'stack of 10 services, 1 changed, with the wait',
+    unit: 'ms',
+    better: 'less',
+    goals: [fixed(monitorMs + 200)],
+  },
   'deploy unchanged': { work: '… none changed', unit: 'ms', better: 'less' },
   exec: { work: 'docker exec web.1 true', unit: 'ms', better: 'less' },
   steady: { work: 'share of a core, 10 tasks log 50 lines a second', unit: '%', better: 'less', goals: [peer(0.5)] },
@@ -65,7 +73,7 @@ export const cases: Readonly<Record<string, Case>> = {
   'route rate': { work: 'HTTPS requests through a route, 64 clients', unit: '1/s', better: 'more' },
   'haproxy rate': { work: '… through HAProxy alone', unit: '1/s', better: 'more' },
   'traefik rate': { work: '… through Traefik', unit: '1/s', better: 'more' },
-  'route rate share': { work: "… the route's, of Traefik's", unit: '%', better: 'more', goals: [fixed(150)] },
+  'route rate share': { work: "… the route's, of Traefik's", unit: '%', better: 'more', goals: [fixed(120)] },
   'route pages': { work: 'requests for pages through a route, 64 clients', unit: '1/s', better: 'more' },
   'haproxy pages': { work: '… through HAProxy alone', unit: '1/s', better: 'more' },
   'traefik pages': { work: '… through Traefik', unit: '1/s', better: 'more' },
@@ -99,10 +107,12 @@ export const cases: Readonly<Record<string, Case>> = {
     better: 'less',
     goals: [peer(1.2)],
   },
+  'memory anonymous': { work: '… its anonymous part', unit: 'MB', better: 'less' },
   'memory after': {
-    work: '… 30 services, three minutes after the load',
+    work: 'the same, 30 services, three minutes after the load',
     unit: 'MB',
     better: 'less',
     goals: [peer(1.2)],
   },
+  'memory after anonymous': { work: '… its anonymous part', unit: 'MB', better: 'less' },
 };

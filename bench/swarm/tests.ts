@@ -4,13 +4,13 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import type { ApiConfig, ApiNode, ApiService, ApiTask } from '../../src/client/index.ts';
+import type { ApiNode, ApiService, ApiTask } from '../../src/client/index.ts';
 import { execute, until } from '../../test/e2e/hosts.ts';
 import { call, get } from '../../test/e2e/truth.ts';
 import { sum, totalMs } from '../processes.ts';
 import { checkHealth, logSteadily, pipeThroughExec, readFullLog } from './all-day.ts';
 import { deploy } from './deploy.ts';
-import { containerdAlone, syncRate } from './limits.ts';
+import { containerdAlone } from './limits.ts';
 import { buildAndDeploy } from './own-images.ts';
 import { rebalance } from './rebalance.ts';
 import { median } from './report.ts';
@@ -19,6 +19,7 @@ import { routeRate, routeUpdates } from './routes.ts';
 import { allRun, createService, hasCrun, removeService, serviceSpec } from './services.ts';
 import { addressOf, type Ground } from './subject.ts';
 import { moveDowntime, volumeMove } from './volume-move.ts';
+import { measureWrites } from './writes.ts';
 
 /** Case of the targets → figure. */
 type Figures = Readonly<Record<string, number>>;
@@ -45,8 +46,7 @@ export const tests: Readonly<Record<string, Test>> = {
   'route updates': (ground) => routeUpdates(ground, 50),
   failover: (ground) => failover(ground, 6),
   leader: loseLeader,
-  'writes 1': (ground) => writes(ground, 1),
-  'writes 32': (ground) => writes(ground, 32),
+  writes: measureWrites,
   resting: restWithServices,
   'create limits': createLimits,
   'image deploy': buildAndDeploy,
@@ -194,48 +194,4 @@ async function loseLeader({ leader, follower }: Ground): Promise<Figures> {
   } finally {
     await leader.heal();
   }
-}
-
-/** Each call creates a config of 100 bytes, whose name begins with `tag`. */
-function configWriter({ leader }: Ground, tag: string): () => Promise<unknown> {
-  const Data = Buffer.alloc(100, 'x').toString('base64');
-  let count = 0;
-  return () => call(leader, 'POST', '/configs/create', { Name: `${tag}${count++}`, Data });
-}
-
-async function writes(ground: Ground, clients: number): Promise<Figures> {
-  const { leader } = ground;
-  const seconds = 5;
-  const tag = `writes${clients}-${Date.now()}-`;
-  const write = configWriter(ground, tag);
-  await load(1, seconds, write); // the rate is that of a warm daemon
-  const times = await load(clients, seconds, write);
-  const written = (await get<ApiConfig[]>(leader, '/configs')).filter(({ Spec }) => Spec.Name.startsWith(tag));
-  while (written.length > 0)
-    await Promise.all(written.splice(-32).map(({ ID }) => call(leader, 'DELETE', `/configs/${ID}`)));
-  const within = (share: number) => times[Math.floor(times.length * share)] ?? 0;
-  const name = `writes ${clients}`;
-  return {
-    [`${name} limit`]: clients * syncRate(leader),
-    [name]: times.length / seconds,
-    [`${name} p50`]: within(0.5),
-    [`${name} p99`]: within(0.99),
-  };
-}
-
-/**
- * Each client makes one request after the other. Gives what each request took, in ms, the shortest
- * first.
- */
-async function load(clients: number, seconds: number, ask: () => Promise<unknown>): Promise<readonly number[]> {
-  const times: number[] = [];
-  const end = performance.now() + seconds * 1_000;
-  const client = async () => {
-    for (let start = performance.now(); start < end; start = performance.now()) {
-      await ask();
-      times.push(performance.now() - start);
-    }
-  };
-  await Promise.all(Array.from({ length: clients }, client));
-  return times.sort((a, b) => a - b);
 }
