@@ -26,6 +26,8 @@ import { MachineSettings } from './machine-settings.ts';
 export const projectDir = fileURLToPath(new URL('../..', import.meta.url));
 /** The bundled program, which users get. The build writes it. */
 export const tscluster = join(projectDir, 'dist/bundle/bin/tscluster');
+/** What the program's first line passes to Node.js, for tests that start Node.js themselves. */
+export const nodeFlags = ['--disable-warning=ExperimentalWarning'];
 const world = realWorld();
 
 export interface Result {
@@ -195,7 +197,7 @@ export class Host {
 
   /** Starts the daemon and waits for its socket. */
   start(extra: readonly string[] = []): Promise<void> {
-    return this.startEngine(process.execPath, [tscluster, 'daemon', ...this.daemonFlags, ...extra]);
+    return this.startEngine(process.execPath, [...nodeFlags, tscluster, 'daemon', ...this.daemonFlags, ...extra]);
   }
 
   /** Runs any program that serves the Docker Engine API at {@link socket} as this host's daemon. */

@@ -5,7 +5,7 @@ import { expect, onTestFinished } from 'vitest';
 import { version } from '../../src/lib/installation.ts';
 import { wrapCrun } from '../fixtures/crun.ts';
 import { beCalm, containers, formCluster, page, running } from './cluster.ts';
-import { type Host, Hosts, type HostsOptions, tscluster, until } from './hosts.ts';
+import { type Host, Hosts, type HostsOptions, nodeFlags, tscluster, until } from './hosts.ts';
 import { serveLocalImages, serveWhoami } from './images.ts';
 import { failuresOf, Load } from './load.ts';
 import { connectPrevious, getVersion, isBefore, previousProgram } from './previous-version.ts';
@@ -122,7 +122,7 @@ export class PreviousCluster {
   /** The first worker finds a crun that works, which 0.2.0 and 0.3.0 make their default. No setting names it. */
   #startDaemon(host: Host, program: string): Promise<void> {
     const env = host === this.workers[0] ? [`PATH=${this.#crunFolder}:${process.env['PATH']}`] : [];
-    return host.startEngine('env', [...env, process.execPath, program, 'daemon', ...host.daemonFlags]);
+    return host.startEngine('env', [...env, process.execPath, ...nodeFlags, program, 'daemon', ...host.daemonFlags]);
   }
 
   async #form(): Promise<void> {
