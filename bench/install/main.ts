@@ -169,7 +169,7 @@ async function remove(): Promise<void> {
   const journal = await root.ok('journalctl -qt tscluster -ocat');
   assert.match(journal, /daemon: ready/);
   assert.doesNotMatch(await root.ok('journalctl -qu containerd -ocat'), /^panic: /m);
-  assert.doesNotMatch(journal, /\(node:\d+\)|unrecognized flag|hides the daemon/);
+  assert.doesNotMatch(journal, /\(node:\d+\)|unrecognized flag|hides the daemon|cannot give all/);
   console.log(['warnings in the journal:', ...(journal.match(/^\S+ (warn|error) .*/gm) ?? ['none'])].join('\n  '));
 }
 
