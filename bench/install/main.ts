@@ -19,7 +19,8 @@ const { values, positionals } = parseArgs({
   options: { archive: { type: 'boolean' }, prepare: { type: 'boolean' } },
 });
 assert(positionals[0] !== undefined, 'usage: npm run bench -- install ROOT.tar [--archive] [--prepare]');
-const dependencies = ['ca-certificates', ...hostPrograms.flatMap((one) => (one.where ? [] : one.package))].join(' ');
+const programPackages = hostPrograms.flatMap((one) => (one.where ? [] : one.package));
+const dependencies = ['ca-certificates', 'libatomic1', ...programPackages].join(' ');
 const prepared = prepareRoot(positionals[0], dependencies);
 if (values.prepare) process.exit();
 
