@@ -63,6 +63,36 @@ test('service update is refused, and each way on that it prints works', async ()
   expect((await update('--mount-rm /d')).code, 'the consent has ended').toBe(1);
 });
 
+test('--leave-volume refuses a name that is no volume, with any client, and takes the right one twice', async () => {
+  const app = await makeApp();
+  const { scene } = app;
+  await app.deploy({ a: site, b: site });
+  const [name, other] = [await app.write('text'), await app.write('other', '/d', app.tasks('app_b')[0])];
+  const refusal = /no volume or node path \S+ to leave/;
+  for (const wrong of ['/d', 'd', `${name},x`])
+    expect(await app.refuse({ a: site, b: site }, `--leave-volume ${wrong}`)).toMatch(
+      new RegExp(`${refusal.source}.*${name}`),
+    );
+  for (const line of [
+    'service update --no-resolve-image --leave-volume /d app_a',
+    'service update --no-resolve-image --dry-run --leave-volume /d app_a',
+    `service update --no-resolve-image --leave-volume ${other} app_a`,
+    'service create --no-resolve-image --leave-volume /d site:1',
+  ])
+    expect(await scene.shell.run(line), line).toMatchObject({ code: 1, stderr: expect.stringMatching(refusal) });
+  expect(await call(scene, 'service.update', change(scene, [], { 'tscluster.leave-volume': 'd' }))).toMatch(refusal);
+  expect(app.read()).toBe('text');
+  for (const _ of ['first', 'again']) await app.deploy({ a: site, b: site }, `--leave-volume ${name}`);
+  expect(app.read()).toBe('');
+});
+
+test('a deploy that has left a bind mount can be repeated', async () => {
+  const app = await makeApp();
+  await app.deploy(plain(bind('/srv/old')));
+  app.fill('/srv/old');
+  for (const _ of ['first', 'again']) await app.deploy(plain(bind('/srv/new')), '--leave-volume /srv/old');
+});
+
 test('service create does not hide the kept volume of a removed service', async () => {
   const app = await makeApp();
   const create = (flags: string) => app.scene.shell.run(`service create --no-resolve-image --name web ${flags} site:1`);

@@ -38,7 +38,7 @@ const common: readonly Row[] = [
   ['--hostname box', 'hostname: (none) -> box'],
   ['--init', 'init: false -> true'],
   ['--ipc host', 'ipc: (none) -> host'],
-  ['--leave-volume data', 'deploy.labels.tscluster.leave-volume: (none) -> data'],
+  ['--leave-volume data', 'deploy.labels.tscluster.leave-volume: (none) -> data', '--mount source=data,target=/d'],
   ['--limit-cpu 0.5', 'deploy.resources.limits.cpus: (none) -> 0.5'],
   ['--limit-memory 64m', 'deploy.resources.limits.memory: (none) -> 64M'],
   ['--limit-pids 7', 'deploy.resources.limits.pids: (none) -> 7'],

@@ -39,6 +39,10 @@ export class Inquiry {
     return !this.#hasAsked && this.#questions.size > 0;
   }
 
+  get isLimited(): boolean {
+    return this.#limitedTo !== undefined;
+  }
+
   /** Returns what the caller may know of `whole`. A limited access sees only its own stacks. */
   see(whole: ClusterView): Sight {
     const id = this.#limitedTo;
