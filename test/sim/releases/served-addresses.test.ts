@@ -62,3 +62,18 @@ test.each([
   const { code, text } = await rig.run('stack rollback shop');
   expect([code, rig.listRunning(), listOf(rig, 'site')], text).toEqual([0, ['site:1'], kept]);
 });
+
+test.each([
+  ['works', 'web:2', [[], ['shop.test']]],
+  ['rolls back later', 'late:2', [['shop.test'], []]],
+])('a route whose taker rolls back by itself has one service if its giver %s', async (_, web, expected) => {
+  const rig = await Rig.open({
+    web: describeServer('web:1', { 'x-routes': [route()] }, { failure_action: 'rollback', monitor: '10s' }),
+    api: describeServer('api:1', {}, { failure_action: 'rollback' }),
+  });
+  rig.exits.late = [7_000, 1];
+  [rig.services.web['x-routes'], rig.services.api['x-routes']] = [[], [route()]];
+  const { code, text } = await rig.deploy({ web, api: 'bad:2' });
+  expect([code, rig.getService('api').updateStatus.cause], text).toEqual([1, expect.stringContaining('taken from')]);
+  expect([listOf(rig, 'web'), listOf(rig, 'api')]).toEqual(expected);
+});
