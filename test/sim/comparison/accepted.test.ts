@@ -119,6 +119,33 @@ describe('a rollback is refused', () => {
   });
 });
 
+describe('a service has no previous spec', () => {
+  const first = { web: { image: 'web:1' } };
+  const refusal = { ...run('service rollback shop_web', 1, 'does not have a previous spec'), after: first };
+  const find = (...now: object[]) =>
+    findKinds(
+      'exit 1',
+      undefined,
+      now.map(() => ({})),
+      now,
+    );
+
+  test('covers a service that has only had a dropped update', () => {
+    expect(find(dropped, { commands: [refusal] })).toEqual([
+      'a service whose only update was dropped has no previous spec',
+    ]);
+  });
+
+  test.each([
+    ['a service without a dropped update', [{}, { commands: [refusal] }]],
+    ['a service that has changed', [{ commands: [deploy('web:0', 0)] }, dropped, { commands: [refusal] }]],
+    ['another error', [dropped, { commands: [{ ...refusal, text: 'rollback paused' }] }]],
+    ['a refusal that has changed the service', [dropped, { commands: [{ ...refusal, after: {} }] }]],
+  ])('does not cover %s', (_, now) => {
+    expect(find(...now)).toEqual([]);
+  });
+});
+
 describe('an image by hand starts before its migration', () => {
   const find = (command: object) =>
     findKinds('harm', 'web before its migration', [{}], [{ commands: [command], ...starts('web:2') }]);

@@ -48,6 +48,12 @@ export const acceptedKinds: readonly AcceptedKind[] = [
     covers: cases.refusesAfterDropped,
   },
   {
+    name: 'a service whose only update was dropped has no previous spec',
+    reason: 'It has never changed, so there is nothing to undo.',
+    changelog: 'If the service has never changed and nothing waits, it exits with 1',
+    covers: cases.hasNothingToUndo,
+  },
+  {
     name: 'an image by hand starts before its migration is changed',
     reason: 'Nothing says that a migration will follow. The manual says to update dependencies first.',
     changelog: 'does not wait for a migration that has not been changed yet',

@@ -15,6 +15,9 @@ const passwordUsers = ['web', 'worker', 'cron', 'tool', 'added'];
 /** The replicas of `web` share their volume. That of `worker` says nothing about a second one. */
 const volumes = { data: {}, uploads: { 'x-one-node': true }, files: {} };
 
+/** A failed deploy ships no password, and the user has revoked the old one all the same. */
+const catchUp: Action = { does: 'catch up on the password' };
+
 export function drawList(seed: number): List {
   const drawing = new Drawing(seededRandom(seed));
   return { timing: seed, looksUp: drawing.looksUp, services: drawing.services, volumes, steps: drawing.drawSteps() };
@@ -116,7 +119,7 @@ class Drawing {
     }
     // The end brings out what has been waiting: for a mend, a start, a replica, or ten minutes.
     if (this.#awaitsMend) add('mend');
-    steps.push({ kind: 'start', actions: [run('stack start shop')] });
+    steps.push({ kind: 'start', actions: [catchUp, run('stack start shop')] });
     if (this.services.tool) steps.push({ kind: 'scale', actions: [run('service scale shop_tool=1')] });
     return [...steps, { kind: 'night', actions: [wait(tenMinutes), { does: 'pass the night' }] }];
   }
@@ -185,7 +188,7 @@ class Drawing {
       'ten minutes': () => [[wait(tenMinutes)]],
       restart: () => [[run(`service restart shop_${this.#pickServer()}`)]],
       rollback: () => [[run('stack rollback shop')]],
-      mend: () => [[this.#mend(), wait(this.#mendSeconds)]],
+      mend: () => [[this.#mend(), wait(this.#mendSeconds), catchUp]],
       'good deploy': () => [this.#deploy('--wait')],
       'failing deploy': () => [this.#deployFailing(this.#pickFlags())],
     };

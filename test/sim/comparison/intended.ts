@@ -1,4 +1,5 @@
 /** Recognizes the differences that `accepted.ts` lists. Each function checks the outcome that it accepts. */
+import { isDeepStrictEqual } from 'node:util';
 import type { Pair } from './accepted.ts';
 import type { Difference } from './differences.ts';
 import { type Command, down, type Ending } from './list.ts';
@@ -105,6 +106,19 @@ export function refusesAfterDropped({ at, kind, subject }: Difference, pair: Pai
     pair.base.outcomes.slice(0, at).some((one) => listServing(one, key).includes(image));
   const dropped = listDropped(pair, at - 1);
   return isRefused && later.every(({ code }) => code === 0) && (dropped.some(isWritten) || dropped.some(hasServed));
+}
+
+/** Whether `service rollback` has found no previous spec for a service whose only update was dropped. */
+export function hasNothingToUndo({ at, kind }: Difference, pair: Pair): boolean {
+  if (kind !== 'exit 1') return false;
+  const { first, outcomes } = pair.candidate;
+  const [{ line, text }, ...later] = outcomes[at].commands;
+  const key = /^service rollback shop_(\w+)$/.exec(line)?.[1];
+  if (key === undefined || later.length > 0 || !text.includes('does not have a previous spec')) return false;
+  const isUnchanged = listCommands(pair.candidate).every(
+    ({ step, after }) => step > at || isDeepStrictEqual(after[key], first[key]),
+  );
+  return isUnchanged && listDropped(pair, at - 1).some((one) => one.key === key);
 }
 
 /** Whether the service has started images before their migration, and only such as came by hand before that was changed. */

@@ -19,6 +19,8 @@ export type Action =
   | { readonly does: 'wait'; readonly seconds: number }
   /** Runs the rollbacks that the last command has advised if it has failed, and those that they advise. */
   | { readonly does: 'follow the advice' }
+  /** Runs `secret update` with the project's password, if a service is down that a failed command has left with another. */
+  | { readonly does: 'catch up on the password' }
   | { readonly does: 'mend' | 'crash the database' | 'change the leader' | 'restart a host' | 'pass the night' };
 
 /** The actions between two looks at the application. */
@@ -134,5 +136,7 @@ export interface Ending {
 export const down = 'down';
 /** The domain and the published port that one service of a stack may have. */
 export const [domain, publishedPort] = ['shop.test', 8080];
+/** How a user catches up on the password. */
+export const catchUpLine = 'secret update --detach shop_pw -';
 /** The rounds of advice that a user follows. */
 export const adviceRoundsMax = 4;

@@ -8,6 +8,7 @@ import { acceptedKinds } from './accepted.ts';
 import { Build } from './build.ts';
 import { type Comparison, compareList, describeComparison } from './compare.ts';
 import { drawList } from './draw.ts';
+import { catchUpLine } from './list.ts';
 import { listCommands, listRefusals } from './timeline.ts';
 
 const usage = `Usage: npm run compare -- [OPTIONS]
@@ -42,6 +43,12 @@ function printDifferences(comparisons: Comparisons): void {
     (build) => listSeeds(comparisons, (one) => one[build].outcomes.flatMap(listRefusals).length > 0).length,
   );
   print(`the user repeats a refused command in ${now} lists, and on the base in ${before}`);
+  const [behindBefore, behind] = ['base', 'candidate'].map((build) =>
+    listSeeds(comparisons, (one) => listCommands(one[build]).some(({ line }) => line === catchUpLine)),
+  );
+  print(
+    `a service is down until the user repeats a password in ${behind.length} lists (${behind}), and on the base in ${behindBefore.length}`,
+  );
   print(`${comparisons.size} lists: ${describeCounts([...comparisons.values()].map(({ verdict }) => verdict))}`);
 }
 

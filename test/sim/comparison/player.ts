@@ -11,6 +11,7 @@ import {
   adviceRoundsMax,
   type Command,
   type ContainerEvent,
+  catchUpLine,
   down,
   type Ending,
   type HistoryRow,
@@ -144,6 +145,8 @@ class Player implements Observer {
         return this.#update(action.key, action.flags);
       case 'follow the advice':
         return this.#followAdvice();
+      case 'catch up on the password':
+        return this.#catchUp();
       case 'deploy':
         return this.#deploy(action.changes, action.flags);
       case 'deny':
@@ -236,6 +239,15 @@ class Player implements Observer {
       advised = [...new Set(more)];
     }
     return this.#commands.at(-1);
+  }
+
+  /** Only what serves afterwards counts, since the other build may have had no reason to run the command. */
+  async #catchUp(): Promise<void> {
+    const specs = this.readSpecs();
+    const isBehind = (key: string) => (specs[key]?.password ?? this.#password) !== this.#password;
+    if (!servers.some((key) => isBehind(key) && this.#describeServing(key) === down)) return;
+    await this.#run(catchUpLine, this.#password);
+    await this.#wait(45);
   }
 
   async #readHistory(): Promise<HistoryRow[]> {
