@@ -3,19 +3,19 @@
  * stack's prefix, and a volume to leave that does not exist. Pure.
  */
 
-import { invalid } from '../../../lib/errors.ts';
-import { listed } from '../../../lib/listed.ts';
-import { printable } from '../../../lib/text.ts';
-import type { PlanRequest } from '../../../model/messages/control.ts';
-import type { Service } from '../../../model/objects.ts';
-import { revisionsOf } from '../../../model/releases/revisions.ts';
-import { ownLabels, stackLabel } from '../../../model/services/labels.ts';
-import { listUsedSpecs } from '../../../model/services/next-spec.ts';
-import type { ServiceSpec } from '../../../model/spec.ts';
-import type { Sight } from '../../../volumes/checks/left-files.ts';
-import type { ServiceWrite } from '../../../volumes/checks/service-write.ts';
-import { listCopies } from '../../../volumes/claims.ts';
-import type { Inquiry } from './inquiry.ts';
+import { invalid } from '../../lib/errors.ts';
+import { listed } from '../../lib/listed.ts';
+import { printable } from '../../lib/text.ts';
+import type { PlanRequest } from '../../model/messages/control.ts';
+import type { Service } from '../../model/objects.ts';
+import { revisionsOf } from '../../model/releases/revisions.ts';
+import { ownLabels, stackLabel } from '../../model/services/labels.ts';
+import { listUsedSpecs } from '../../model/services/next-spec.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import type { Sight } from '../../volumes/checks/left-files.ts';
+import type { ServiceWrite } from '../../volumes/checks/service-write.ts';
+import { listCopies } from '../../volumes/claims.ts';
+import type { Inquiry } from './services/inquiry.ts';
 
 /** The most volumes that a refusal offers in place of a wrong name. */
 const offeredMax = 10;
