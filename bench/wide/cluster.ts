@@ -14,7 +14,7 @@ import type { Package } from '../swarm/packaged.ts';
 import { fillScript, listFiles, type Size } from './contents.ts';
 import type { Reading } from './probe.ts';
 import { countTraffic, type Traffic } from './relay.ts';
-import type { ClientName, Row } from './rows.ts';
+import type { ClientName, Fixture, Row } from './row.ts';
 import { runScript } from './shell.ts';
 
 export interface Cost extends Traffic {
@@ -40,6 +40,8 @@ export class Cluster {
   #end: () => Promise<unknown> = async () => {};
   /** The share of a core that the nodes use at rest. */
   #restShare = 0;
+  /** What the cluster has beyond its contents, and the client that has made it. */
+  #extra: { readonly fixture: Fixture; readonly client: ClientName } | undefined;
 
   private constructor({ times, nodes }: Size, { command, cache, docker }: Programs) {
     const dir = this.#dir;
@@ -91,6 +93,7 @@ export class Cluster {
 
   /** Runs the row with its preparation, and leaves the cluster as it was. Throws if a step fails. */
   async measure(row: Row, client: ClientName, line: string): Promise<Cost> {
+    await this.#provide(row.fixture, client);
     if (row.before !== undefined) await this.#run(row.before, client);
     const cleanUp = async () => {
       if (row.isDetached) await this.#settle();
@@ -104,12 +107,25 @@ export class Cluster {
     return cost;
   }
 
-  async #time({ exits, use, isOnSpare }: Row, line: string): Promise<Cost> {
+  /** Sets the fixture up, unless the row before has left it. Tears any other one down. */
+  async #provide(fixture: Fixture | undefined, client: ClientName): Promise<void> {
+    const old = this.#extra;
+    if (old?.fixture === fixture && old?.client === client) return;
+    this.#extra = undefined;
+    if (old !== undefined) await this.#run(old.fixture.tearDown);
+    if (fixture === undefined) return;
+    await this.#run(fixture.setUp, client);
+    await this.#settle();
+    this.#extra = { fixture, client };
+  }
+
+  async #time({ failure, exits = failure === undefined ? 0 : 1, use, isOnSpare }: Row, line: string): Promise<Cost> {
     const relay = join(this.#dir, 'relay');
     const before = await this.#awaitQuiet();
     let clientMs = 0;
     const traffic = await countTraffic(relay, this.#findSocket(isOnSpare ? this.#spare : 'n1'), async () => {
-      clientMs = await runScript({ line, exits, use, cwd: this.#dir, env: { ...this.#env, ...nameHost(relay) } });
+      const env = { ...this.#env, ...nameHost(relay) };
+      clientMs = await runScript({ line, exits, prints: failure, use, cwd: this.#dir, env });
     });
     const after = await this.#awaitQuiet();
     const atRestMs = this.#restShare * (ageOf(after) - ageOf(before));
@@ -146,15 +162,17 @@ export class Cluster {
     throw new Error('the nodes do not come to rest');
   }
 
-  /** Waits until every service has its tasks, and no update runs. */
+  /** Waits until every service has its tasks, and no update runs or waits. */
   async #settle(): Promise<void> {
     const client = createClient({ host: `unix://${this.#findSocket('n1')}` });
     const limit = AbortSignal.timeout(settleLimitMs);
     try {
       for (; ; await sleep(500)) {
         const late = (await client.services.list({}, { status: true })).find(
-          ({ ServiceStatus: status, UpdateStatus: update }) =>
-            status?.RunningTasks !== status?.DesiredTasks || /updating|started/.test(update?.State ?? ''),
+          ({ ServiceStatus: status, UpdateStatus: update, TsCluster: own }) =>
+            (status?.RunningTasks !== status?.DesiredTasks && status?.Outcome !== 'succeeded') ||
+            /updating|started/.test(update?.State ?? '') ||
+            own?.QueuedAt !== undefined,
         );
         if (late === undefined) return;
         if (limit.aborted) throw new Error(`the service ${late.Spec.Name} does not converge`);

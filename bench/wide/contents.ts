@@ -71,8 +71,46 @@ function describeShop(serviceCount: number, subnet: string): object {
   };
 }
 
+/**
+ * A migration, as many sites that wait for it as databases, and labels in place of the keys that
+ * Docker's client ignores. In `dev`, only a database's anonymous volume has files.
+ */
+function describeSites(siteCount: number): object {
+  const describeSite = (at: number) => {
+    const { deploy, ...site } = describeService('site', 1);
+    const routes = [
+      `site${at}.localhost:80,auth=sites_users,rate=60/m,error_page=sites_page`,
+      `site${at}.localhost/path0:80,allow=10.0.0.0/8`,
+    ];
+    const labels = {
+      'tscluster.routes': routes.join(' '),
+      'tscluster.depends-on': 'sites_migrate=service_completed_successfully',
+    };
+    return { ...site, image, volumes: [`disk0-${at}:/data`], deploy: { ...deploy, labels } };
+  };
+  const image = 'registry.test/site:release0';
+  const database = { ...describeService('postgres', 1), volumes: ['/var/lib/postgresql/data'] };
+  const { deploy } = describeService('migrate', 1);
+  const migrate = {
+    ...{ image, command: ['true'], secrets: ['users'], configs: ['page'] },
+    deploy: { ...deploy, restart_policy: { condition: 'none' } },
+  };
+  return {
+    version: '3.8',
+    services: {
+      migrate,
+      ...Object.fromEntries(count(siteCount, (at) => [`site${at}`, describeSite(at)])),
+      ...Object.fromEntries(count(siteCount, (at) => [`db${at}`, database])),
+    },
+    networks: { default: { ipam: { config: [{ subnet: '10.202.0.0/20' }] } } },
+    volumes: { other: {}, ...Object.fromEntries(count(siteCount, (at) => [`disk0-${at}`, {}])) },
+    secrets: { users: { file: 'users' } },
+    configs: { page: { file: 'page' } },
+  };
+}
+
 export function listFiles({ times }: Size): Files {
-  const toYaml = (file: object) => stringify(file, { aliasDuplicateObjects: false });
+  const toYaml = (file: object) => stringify(file, { aliasDuplicateObjects: false, lineWidth: 0 });
   const archive = (name: string) => tarOf(savedFiles([`${name}:1`], [name, 'base']));
   return {
     password: 'a password\n',
@@ -82,7 +120,11 @@ export function listFiles({ times }: Size): Files {
     // An empty variable lets a plain deploy follow one that has set it.
     '.env': 'RELEASE=\n',
     'new.yaml': toYaml(describeShop(10 * times, '10.201.0.0/20')),
+    'first-sites.yaml': toYaml(describeSites(5 * times)),
+    users: 'ann:a-long-password\nbob:another-long-password\n',
+    page: '<p>Back soon.</p>\n',
     'new.tar': archive('new'),
+    'own.tar': archive('new/own'),
     ...Object.fromEntries(count(2 * times, (at) => [`image${at}.tar`, archive(`image${at}`)])),
   };
 }

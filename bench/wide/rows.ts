@@ -1,30 +1,9 @@
 /** The command lines that are timed, and the commands that cannot be. */
 import { allCommands, commandTree } from '../../src/cli/command-tree.ts';
+import { checks } from './checks.ts';
 import { atOnceFlags } from './contents.ts';
 import { visitDashboard } from './dashboard.ts';
-
-export type ClientName = 'tscluster' | 'docker';
-
-/** Lines and scripts are bash. `contents.ts` has the files and objects that they name. */
-export interface Row {
-  /** What follows `tscluster`. */
-  readonly line: string;
-  /** What follows `docker`, if that client has the command. `true` stands for the same line. */
-  readonly docker?: true | string;
-  /** What tells this row from another with the same line. */
-  readonly note?: string;
-  /** Scripts that run around the line, and are not timed. `$CLIENT` is the client that is. */
-  readonly before?: string;
-  readonly after?: string;
-  /** The exit code of success, if it is not 0. */
-  readonly exits?: number;
-  /** For a command that never ends: uses it, given its first output. Ctrl-C follows. */
-  readonly use?: (output: string) => Promise<void>;
-  /** A client may end before the tasks have changed. */
-  readonly isDetached?: true;
-  /** It talks to the spare node instead of the leader. */
-  readonly isOnSpare?: true;
-}
+import type { Row } from './row.ts';
 
 const docker = true;
 const isDetached = true;
@@ -50,7 +29,15 @@ const readsOfOurs = [
     'stack logs app1',
     'stack diff -c shop.yaml shop',
   ],
-  ...['route ls', 'route logs', 'route ca', 'access ls', 'rebalance --dry-run', 'backup state'],
+  ...[
+    'route ls',
+    'route logs',
+    'route logs --format json',
+    'route ca',
+    'access ls',
+    'rebalance --dry-run',
+    'backup state',
+  ],
   ...['node update --availability drain --dry-run n3', 'service update --dry-run --env-add A=1 many'],
 ];
 
@@ -102,6 +89,11 @@ const stacks: readonly Row[] = [
   { line: removeNew, docker, before: 'tscluster stack deploy -c new.yaml new' },
   { line: 'stack rm --volumes new', note: 'six services', before: deployApp },
   {
+    line: 'stack rm --volumes new',
+    note: 'six services and an image',
+    before: `${deployApp}; tscluster image load --input own.tar`,
+  },
+  {
     line: 'stack deploy --env-file app.env -c app.yaml app1',
     note: 'six services, unchanged',
     before: 'echo APP=app1 >app.env',
@@ -109,6 +101,7 @@ const stacks: readonly Row[] = [
   { line: 'stack rollback shop', before: release },
   { line: 'stack rollback --to 1 shop', before: release },
   { line: deployShop, note: 'one changed', before: release },
+  { line: `${deployShop} --env-file /dev/null`, note: 'refused for a variable', failure: 'RELEASE', before: release },
   { line: 'stack restart shop' },
   { line: 'stack stop shop', after: 'tscluster stack start shop' },
   { line: 'stack start shop', before: 'tscluster stack stop shop' },
@@ -210,7 +203,7 @@ const cluster: readonly Row[] = [
   },
 ];
 
-export const rows: readonly Row[] = [...reads, ...services, ...stacks, ...objects, ...cluster];
+export const rows: readonly Row[] = [...reads, ...services, ...stacks, ...objects, ...checks, ...cluster];
 
 /** The commands without a row, by the reason. */
 export const untimed: Readonly<Record<string, readonly string[]>> = {

@@ -48,7 +48,8 @@ test('requests that are sent together make one trip', async () => {
 test('a command that fails gives an error with its output, and no figure', async () => {
   const script = { line: 'echo no such service >&2; (exit 1)', cwd: tmpdir(), env: process.env };
   await expect(runScript(script)).rejects.toThrow('exited with 1: no such service');
-  await expect(runScript({ ...script, exits: 1 })).resolves.toBeGreaterThanOrEqual(0);
+  await expect(runScript({ ...script, exits: 1, prints: 'no such' })).resolves.toBeGreaterThanOrEqual(0);
+  await expect(runScript({ ...script, exits: 1, prints: 'has files' })).rejects.toThrow('did not print "has files"');
 });
 
 test('a row misses by its growth or by its pause, but not by the noise of a small figure', () => {
