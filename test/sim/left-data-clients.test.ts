@@ -149,6 +149,30 @@ test('no rollback, start, restart, scaling or move is judged, or asks a node', a
   await scene.sh(`task move --without-data --node ${app.tasks()[0].nodeId === 'a2' ? 'a3' : 'a2'} app_a.1`);
 });
 
+test('a write that leaves no place asks no node, and one that does asks only the node with the files', async () => {
+  const app = await makeApp();
+  const { scene } = app;
+  await app.deploy(plain('d:/d'));
+  await app.write('text');
+  const update = (flags: string) => () => scene.sh(`service update --no-resolve-image ${flags} app_a`);
+  const writes = {
+    variable: update('--env-add A=b'),
+    'added volume': update('--mount-add source=added,target=/added'),
+    consent: update('--mount-rm /added --leave-volume added'),
+    'deployed variable': () => app.deploy({ ...plain('d:/d'), environment: { B: 'c' } }),
+    'deployed volume': () => app.deploy(plain('d:/d', 'e:/e')),
+    'moved mount': () => app.deploy(plain('d:/moved', 'e:/e')),
+    'new service': () => app.deploy({ a: plain('d:/moved', 'e:/e'), b: plain() }),
+    'dropped empty volume': update('--mount-rm /e'),
+    'refused removal': () => call(scene, 'service.update', change(scene, [])),
+  };
+  const counts: Record<string, number> = {};
+  for (const [name, write] of Object.entries(writes)) counts[name] = await countQuestions(write);
+  const asking = Object.entries(counts).filter(([, count]) => count > 0);
+  expect(Object.fromEntries(asking)).toEqual({ 'dropped empty volume': 1, 'refused removal': 1 });
+  expect(app.read('/moved')).toBe('text');
+});
+
 test('a wrong spec asks no node, and no write asks without a bound', async () => {
   const app = await makeApp();
   const { scene } = app;
