@@ -1,8 +1,10 @@
 import { once } from 'node:events';
 import { expect, onTestFinished, test } from 'vitest';
 import { createClient } from '../client/index.ts';
+import { VirtualClock } from '../lib/testing/virtual-clock.ts';
 import { Outcome } from './service/wait/outcome.ts';
 import { FakeDaemon, fail } from './testing/fake-daemon.ts';
+import { timeLimit, waitUntil } from './waiting.ts';
 
 const election = fail(503, 'no leader');
 const inTurn =
@@ -102,4 +104,20 @@ test('stack rm outlasts an election while it waits', async () => {
     .on('GET', '/tasks', inTurn(election, []))
     .run(['stack', 'rm', '--detach=false', 'a']);
   expect(result).toMatchObject({ code: 0, stderr: 'waiting for the managers to answer again\n' });
+});
+
+test.each([
+  [0, [0, 200, 400, 500]],
+  [150, [0, 200, 400, 500]],
+  [400, [0, 400, 500]],
+  [2_000, [0, 500]],
+])('a wait that rests for %i ms looks no sooner, and ends at its time limit', async (restMs, expected) => {
+  const clock = new VirtualClock();
+  const ctx = { clock, onInterrupt: () => () => {} };
+  const began = clock.monotonic();
+  const wait = { see: '', limit: timeLimit(ctx, 500e6), display: { end() {} }, getRestMs: () => restMs };
+  const looks: number[] = [];
+  const ended = waitUntil(ctx, wait, async () => void looks.push(clock.monotonic() - began)).catch(({ why }) => why);
+  await clock.advance(1_000);
+  expect([await ended, looks]).toEqual(['timeout', expected]);
 });

@@ -1,7 +1,7 @@
 /** The one way in which commands wait for work that the cluster has accepted. */
 import { Option } from 'commander';
 import { abortable } from '../lib/abortable.ts';
-import { type Clock, deadline } from '../lib/clock.ts';
+import { type Clock, deadline, sleep } from '../lib/clock.ts';
 import type { ErrorDetails } from '../lib/error-details.ts';
 import { detailsOf, isKind } from '../lib/errors.ts';
 import { Signal } from '../lib/signal.ts';
@@ -68,6 +68,8 @@ export interface Wait {
   /** An event of this type makes the wait poll at once. */
   readonly wakesOn?: 'service' | 'cluster';
   readonly pollMs?: number;
+  /** Returns the time after a costly look in which neither `pollMs` nor an event starts the next. */
+  readonly getRestMs?: () => number;
 }
 
 /**
@@ -103,9 +105,10 @@ export async function waitUntil<T>(ctx: Context, wait: Wait, look: () => Promise
       const leftMs = limit.endsAt - clock.monotonic();
       if (leftMs <= 0)
         throw new WaitEnded('timeout', `Error: ${timeoutText(limit)}; the cluster goes on: see "${see}"`);
-      const cancel = clock.timer(Math.min(leftMs, outageSince === undefined ? pollMs : outagePollMs), () =>
-        due.notify(),
-      );
+      const restMs = Math.min(leftMs, wait.getRestMs?.() ?? 0);
+      if (restMs > 0) await sleep(clock, restMs, ended.signal);
+      const nextMs = Math.min(leftMs, outageSince === undefined ? pollMs : outagePollMs);
+      const cancel = clock.timer(Math.max(0, nextMs - restMs), () => due.notify());
       await due.next(ended.signal).finally(cancel);
       ended.signal.throwIfAborted();
     }
