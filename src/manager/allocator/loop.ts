@@ -15,6 +15,9 @@ export interface AllocatorOptions {
   readonly log: Log;
 }
 
+/** Loading an object parses and reserves its addresses, which costs as much as this many steps. */
+const stepsPerObject = 3;
+
 export class AllocatorLoop extends CommitLoop {
   readonly #clock: Clock;
   readonly #backlog = new Backlog();
@@ -50,7 +53,11 @@ export class AllocatorLoop extends CommitLoop {
    * write does not invalidate them.
    */
   *#build(): Generator<undefined, void> {
-    if (!this.#isBuilt) yield* this.#pools.build();
+    if (this.#isBuilt) return;
+    for (const _ of this.#pools.build()) {
+      this.spend(stepsPerObject);
+      yield;
+    }
     this.#isBuilt = true;
   }
 

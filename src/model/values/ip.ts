@@ -26,16 +26,19 @@ export function parseBlock(text: string): Block | undefined {
   return { family: parsed.family, base: parsed.value - (parsed.value % size), prefix, size };
 }
 
+const ipv4Text = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/;
+
 /**
  * Parses one IPv4 address in four decimal parts or one IPv6 address. Returns undefined for anything
  * else.
  */
 export function parseAddress(text: string): { readonly family: 4 | 6; readonly value: bigint } | undefined {
-  const valid = ipaddr.IPv4.isValidFourPartDecimal(text) || (text.includes(':') && ipaddr.IPv6.isValid(text));
-  if (!valid || text.includes('%')) return undefined;
-  const parsed = ipaddr.parse(text);
-  const value = parsed.toByteArray().reduce((sum, byte) => (sum << 8n) | BigInt(byte), 0n);
-  return { family: parsed.kind() === 'ipv4' ? 4 : 6, value };
+  // A new leader reads the addresses of all tasks, and the library would parse each one twice.
+  if (ipv4Text.test(text))
+    return { family: 4, value: BigInt(text.split('.').reduce((sum, part) => sum * 256 + Number(part), 0)) };
+  if (!text.includes(':') || text.includes('%') || !ipaddr.IPv6.isValid(text)) return undefined;
+  const bytes = ipaddr.IPv6.parse(text).toByteArray();
+  return { family: 6, value: bytes.reduce((sum, byte) => (sum << 8n) | BigInt(byte), 0n) };
 }
 
 /**
@@ -56,8 +59,6 @@ export function scopeOf(text: string): 'public' | 'private' | undefined {
   return ['private', 'carrierGradeNat', 'uniqueLocal'].includes(range) ? 'private' : undefined;
 }
 
-const ipv4Text = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/;
-
 /**
  * Returns the address as the kernel writes it. Throws for text that is no address, because tools
  * that run as root get the result.
@@ -70,9 +71,11 @@ export function canonicalAddress(text: string): string {
 }
 
 export function formatAddress(family: 4 | 6, value: bigint): string {
-  const bytes = Array.from({ length: family === 4 ? 4 : 16 }, (_, at, length = family === 4 ? 4 : 16) =>
-    Number((value >> BigInt(8 * (length - 1 - at))) & 0xffn),
-  );
+  if (family === 4) {
+    const bits = Number(BigInt.asUintN(32, value));
+    return `${bits >>> 24}.${(bits >>> 16) & 255}.${(bits >>> 8) & 255}.${bits & 255}`;
+  }
+  const bytes = Array.from({ length: 16 }, (_, at) => Number((value >> BigInt(8 * (15 - at))) & 0xffn));
   return ipaddr.fromByteArray(bytes).toString();
 }
 
