@@ -3,10 +3,11 @@
  * rises: the compiler then names each use.
  */
 
+import { listManagersBehind, waitingUpdatesKind } from './kinds.ts';
 import { isUnreleased } from './services/next-spec.ts';
 import { listSecretVariables, secretVariablesKind } from './services/secret-variables.ts';
 import type { Service } from './services/service.ts';
-import type { Change } from './view.ts';
+import type { Change, ClusterView } from './view.ts';
 import { keptKind } from './volumes/kept.ts';
 
 export const forLastRelease = {
@@ -39,5 +40,13 @@ export const forLastRelease = {
       Kept: dependants.filter((one) => !isUnreleased(one)).map(describe),
       Unprepared: dependants.filter(isUnreleased).map(describe),
     };
+  },
+  /**
+   * Its leader reads only the list of a network's resting addresses, and would give the others out
+   * at once. Its managers are those that cannot store a waiting write. The fields are no kind of
+   * their own, because they count for a minute, and a stored kind would bar 0.9.0 for ever.
+   */
+  chooseRestingForm(view: ClusterView): 'fields' | 'list' {
+    return listManagersBehind(view, waitingUpdatesKind).length === 0 ? 'fields' : 'list';
   },
 } as const;

@@ -5,6 +5,7 @@
  */
 import { clusterNetworkOf } from '../../model/cluster/labels.ts';
 import { quarantineMs } from '../../model/networks/network.ts';
+import { listResting } from '../../model/networks/resting.ts';
 import type { Cluster, Network, NetworkAddresses, Node, NodeNetwork, Service, Task } from '../../model/objects.ts';
 import { isTerminal } from '../../model/task-state.ts';
 import { withoutPrefix } from '../../model/values/ip.ts';
@@ -113,8 +114,9 @@ export class Pools {
       this.addresses.addNetwork(after, after.allocation);
     }
     if (before?.allocationError !== after.allocationError) this.#backlog.change(causes.network(after.id));
-    for (const [address, until] of Object.entries(after.resting ?? {})) {
-      if (before?.resting?.[address] !== until) this.#quarantine({ networkId: after.id, addresses: [address] }, until);
+    const known = new Map(listResting(before));
+    for (const [address, until] of listResting(after)) {
+      if (known.get(address) !== until) this.#quarantine({ networkId: after.id, addresses: [address] }, until);
     }
   }
 
@@ -179,7 +181,8 @@ export class Pools {
     const ended = isTerminal(task.status.state);
     if (!ended && before !== undefined && before.attachments === after?.attachments) return;
     if (after !== undefined && !ended) return this.addresses.reserve(owner, task.attachments);
-    const until = (ended ? task.meta.updatedAt : this.#now()) + quarantineMs;
+    // An ended task is written again, as when its slot is removed. That starts no new quarantine.
+    const until = (ended ? (task.endedAt ?? task.meta.updatedAt) : this.#now()) + quarantineMs;
     if (until > this.#now()) this.addresses.reserve(owner, task.attachments, until);
     else this.addresses.release(owner);
   }

@@ -6,6 +6,7 @@
 import { defined } from '../../lib/defined.ts';
 import type { Pace } from '../../lib/pace.ts';
 import { quarantineMs } from '../../model/networks/network.ts';
+import { listResting, type Resting, withResting } from '../../model/networks/resting.ts';
 import type { Cluster, Network, Node, Service, TableName, Tables, Task } from '../../model/objects.ts';
 import type { Store } from './port.ts';
 
@@ -76,9 +77,10 @@ function settledService(service: Service, now: number): Service {
 }
 
 function settledNetwork(network: Network, now: number): Network {
-  const { resting: before = {} } = network;
-  const resting = atMost(before, Object.fromEntries(Object.keys(before).map((key) => [key, now + quarantineMs])));
-  return resting === before ? network : { ...network, resting };
+  const [resting, limit] = [listResting(network), now + quarantineMs];
+  if (resting.every(([, until]) => until <= limit)) return network;
+  const settled = resting.map(([address, until]): Resting => [address, Math.min(until, limit)]);
+  return withResting(network, settled, 'list');
 }
 
 function settledCluster(cluster: Cluster, now: number): Cluster {

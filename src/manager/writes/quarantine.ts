@@ -3,7 +3,9 @@
  * transaction stores the expiry (`resting`, `restingPlaces`), so later leaders honour it.
  */
 
+import { forLastRelease } from '../../model/last-release.ts';
 import { quarantineMs } from '../../model/networks/network.ts';
+import { listResting, type Resting, withResting } from '../../model/networks/resting.ts';
 import type { NetworkAddresses } from '../../model/objects.ts';
 import { withoutPrefix } from '../../model/values/ip.ts';
 import type { Transaction } from '../store/port.ts';
@@ -15,10 +17,9 @@ export function quarantineAddresses(tx: Transaction, freed: readonly NetworkAddr
   for (const { networkId, addresses } of freed) {
     const network = tx.get('network', networkId);
     if (network === undefined || addresses.length === 0) continue;
-    const { meta: _, resting = {}, ...draft } = network;
-    const still = Object.entries(resting).filter(([, until]) => until > tx.now);
-    const added = addresses.map((address) => [withoutPrefix(address), tx.now + quarantineMs] as const);
-    tx.update('network', { ...draft, resting: Object.fromEntries([...still, ...added]) });
+    const still = listResting(network).filter(([, until]) => until > tx.now);
+    const added = addresses.map((address): Resting => [withoutPrefix(address), tx.now + quarantineMs]);
+    tx.update('network', withResting(network, [...still, ...added], forLastRelease.chooseRestingForm(tx)));
   }
 }
 
