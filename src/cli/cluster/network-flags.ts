@@ -22,7 +22,11 @@ export function addNetworkFlags(command: Command): void {
   command
     .option('--data-path-port <port>', 'Port number to use for data path traffic (1024 - 49151, default 4789)', uint)
     .option('--default-addr-pool <cidr>', 'Default address pool in CIDR format (default 10.0.0.0/8)', collectList)
-    .option('--default-addr-pool-mask-length <bits>', 'Default address pool subnet mask length (default 24)', uint)
+    .option(
+      '--default-addr-pool-mask-length <bits>',
+      'Default address pool subnet mask length (default 22, or 24 in small pools)',
+      uint,
+    )
     .option(
       '--gateway-pool <cidr>',
       'Pool for the links between containers and their node, one /24 per node (default 10.248.0.0/14)',
@@ -59,7 +63,7 @@ export function buildNetworkBody(
   return {
     DataPathPort: flags.dataPathPort ?? 0,
     DefaultAddrPool: flags.defaultAddrPool ?? [],
-    SubnetSize: flags.defaultAddrPoolMaskLength ?? 24,
+    SubnetSize: flags.defaultAddrPoolMaskLength ?? 0,
     ...(Object.keys(TsCluster).length > 0 && { TsCluster }),
   };
 }

@@ -4,7 +4,9 @@ import { onBrokenInvariant } from '../../lib/assert.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { silentLog } from '../../lib/log.ts';
 import { defaultClusterSpec as clusterSpec } from '../../model/defaults.ts';
+import { planAddresses } from '../../model/networks/address-plan.ts';
 import { Ring } from '../../model/networks/address-ring.ts';
+import { listResting } from '../../model/networks/resting.ts';
 import type { ClusterNetwork, Network, Task } from '../../model/objects.ts';
 import type { EndpointSpec, NetworkSpec, PortConfig } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
@@ -200,6 +202,32 @@ describe('addresses of tasks', () => {
     expect(world.get('late')?.endpointError).toBeUndefined();
   });
 
+  test('rest from the end of their task, although it is written again later', async () => {
+    const world = await worldOf(1);
+    await network(world, 'web', subnet('10.1.0.0/30'));
+    await world.service('api', 1, on('web'), { Mode: 'dnsrr' });
+    const [{ id } = expect.fail()] = world.running('api');
+    await world.report(id, TaskState.failed);
+    await world.advance(50_000);
+    await world.store.transact((tx) => tx.update('task', { ...(tx.get('task', id) as Task), isSuperseded: true }));
+    await world.advance(9_000);
+    expect(running(world, 'api')).toEqual([]);
+    await world.advance(1_000);
+    expect(running(world, 'api')).toEqual(['10.1.0.2/30']);
+  });
+
+  test("of a new cluster's default network let 100 services restart twice, with no wait for a freed one", async () => {
+    const world = await worldOf(3);
+    await pools(world, planAddresses({}, []));
+    await network(world, 'web');
+    const ids = Array.from({ length: 100 }, (_, at) => `s${at}`);
+    for (const ForceUpdate of [0, 1, 2]) {
+      for (const id of ids) await world.service(id, 1, { ...on('web'), ForceUpdate });
+      await world.advance(10_000);
+      expect(ids.filter((id) => world.running(id)[0]?.spec.ForceUpdate !== ForceUpdate)).toEqual([]);
+    }
+  });
+
   test('are given in the order in which tasks began to wait, and an address is left to those who can use it', async () => {
     const world = await worldOf(1);
     await network(world, 'a', subnet('10.1.0.0/29'));
@@ -367,7 +395,7 @@ describe('virtual addresses', () => {
     for (const id of ['a', 'b', 'c', 'd', 'e']) await world.service(id, 0, on('web'), vip);
     await world.service('a', 0, on('web'), { Mode: 'dnsrr' });
     expect(world.get('a')?.endpoint).toBeUndefined();
-    expect(get(world, 'web')?.resting).toEqual({ '10.1.0.2': world.clock.time + 60_000 });
+    expect(listResting(get(world, 'web'))).toEqual([['10.1.0.2', world.clock.time + 60_000]]);
     await newLeader(world);
     await world.service('f', 0, on('web'), vip);
     expect(world.get('f')?.endpointError).toContain('no free address on network web');

@@ -8,7 +8,17 @@ const eth0 = (cidr: string) => [{ name: 'eth0', cidr }];
 
 describe('address plan', () => {
   test('without options, on a host elsewhere, is the default', () => {
-    expect(planAddresses({}, eth0('203.0.113.7/24'))).toEqual(defaultClusterNetwork);
+    expect(planAddresses({}, eth0('203.0.113.7/24'))).toEqual({ ...defaultClusterNetwork, subnetSize: 22 });
+  });
+
+  test.each([
+    [{}, '10.0.1.5/24', 22],
+    [{}, '10.0.1.5/8', 24],
+    [{ subnetSize: 24 }, '203.0.113.7/24', 24],
+    [{ addressPools: ['10.0.0.0/9'] }, '203.0.113.7/24', 24],
+    [{ addressPools: ['10.20.0.0/24'] }, '203.0.113.7/24', 24],
+  ])('subnets are larger only if the pools hold 10,000 of them: %j on %s', (given, own, size) => {
+    expect(planAddresses(given, eth0(own)).subnetSize).toBe(size);
   });
 
   test('defaults leave out the networks that the host is on', () => {
@@ -82,7 +92,7 @@ describe('address plan', () => {
     expect(plan.addressPools).not.toContain('10.0.0.0/8');
     expect(plan.addressPools.some((pool) => overlaps(block(pool), block('10.8.0.0/24')))).toBe(false);
     const all = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16'].map((cidr) => ({ name: 'wg0', cidr }));
-    expect(planAddresses({}, eth0('203.0.113.7/24'), all)).toEqual(defaultClusterNetwork);
+    expect(planAddresses({}, eth0('203.0.113.7/24'), all)).toEqual({ ...defaultClusterNetwork, subnetSize: 22 });
     expect(planAddresses({}, eth0('10.248.0.1/14'), all).gatewayPools).toEqual(['172.28.0.0/14']);
   });
 

@@ -17,6 +17,12 @@ export interface HostNetwork {
 const dataPathPorts = { first: 1024, last: 49_151 } as const;
 /** A longer prefix leaves no room for a gateway, a virtual IP and a task. */
 const subnetSizeMax = 29;
+/**
+ * The default where the pools hold as many such subnets as a cluster may have networks. A restart of
+ * 100 services takes 300 addresses: their virtual IPs, and those of the old and the new tasks. On a
+ * /24, half of the new tasks wait a minute for a freed address.
+ */
+const roomy = { subnetSize: 22, networks: 10_000 } as const;
 const gatewaySubnetSize = 24;
 const ingressSizeMax = 30;
 const poolsMax = 64;
@@ -99,7 +105,14 @@ export function planAddresses(
       longest: subnetSize,
     });
   const dataPathPort = given.dataPathPort ?? defaultClusterNetwork.dataPathPort;
-  return { addressPools, subnetSize, dataPathPort, gatewayPools, ingressPool };
+  const isRoomy = given.subnetSize === undefined && holdsRoomySubnets(addressPools, [...gatewayPools, ingressPool]);
+  return { addressPools, subnetSize: isRoomy ? roomy.subnetSize : subnetSize, dataPathPort, gatewayPools, ingressPool };
+}
+
+/** Whether the pools have a roomy subnet for every network, beside the cluster's own blocks. */
+function holdsRoomySubnets(pools: readonly string[], own: readonly string[]): boolean {
+  const free = blocksOf(pools).flatMap((pool) => without(pool, blocksOf(own), roomy.subnetSize));
+  return free.reduce((sum, { prefix }) => sum + Math.floor(2 ** (roomy.subnetSize - prefix)), 0) >= roomy.networks;
 }
 
 function askedBlocks(given: Partial<ClusterNetwork>): readonly Asked[] {
