@@ -38,9 +38,11 @@ export class Mesh implements NetworkStateDriver {
   }
 
   async apply(state: NetworkState): Promise<readonly NetworkProblem[]> {
+    const isSame = state.services === this.#state.services;
     this.#state = state;
     await this.#options.networks?.apply(state);
-    return this.#publish();
+    // Most changes are those of tasks, and every node on their network gets each of them.
+    return isSame && this.#problems === '[]' ? [] : this.#publish();
   }
 
   onProblems(report: (problems: readonly NetworkProblem[]) => void): void {
@@ -66,7 +68,6 @@ export class Mesh implements NetworkStateDriver {
 
   async #publish(): Promise<readonly NetworkProblem[]> {
     const { ports, owner, clock } = this.#options;
-    // This runs on every node for each change of a task, and most services publish nothing.
     const publishing = [...this.#state.services.values()].filter((service) => service.ports.length > 0);
     const wanted = publishing.flatMap((service) =>
       service.ports.filter(({ protocol }) => protocol === 'tcp').map(({ published }) => ({ service, published })),
