@@ -144,7 +144,39 @@ test('a service with more anonymous volumes than one entry could note is removed
   ]);
 });
 
+test('a return of many services ends before the first that is refused', async () => {
+  const { call, get, describeService, stepOf } = await openStack(3, 80);
+  for (const at of upTo(3)) {
+    const { id, meta } = get(at);
+    await call('service.update', {
+      id,
+      version: meta.version,
+      spec: describeService(at, 'app:2', 80),
+      step: stepOf(2, at),
+    });
+  }
+  await call('stack.return', { id: 'shop', to: 1, isDone: false, isAutomatic: false });
+  const { warnings } = await call('service.returnAll', {
+    ids: ['s0', 's1', 'gone', 's2'],
+    toDeploy: 1,
+    withSecrets: false,
+  });
+  const images = upTo(3).map((at) => get(at).spec.TaskTemplate.ContainerSpec.Image);
+  expect([warnings.length, images]).toEqual([2, ['app:1', 'app:1', 'app:2']]);
+});
+
 describe('a refusal comes before the first write', () => {
+  test("of a limited access's request for many services, if one is of another stack", async () => {
+    const { store, view, call, describeService } = await openStack(1, 80);
+    await call('service.create', { spec: { ...describeService(1), Name: 'own_web', Labels: { [stackLabel]: 'own' } } });
+    await store.transact((tx) => tx.create('access', { id: 'ci', name: 'ci', limit: { stacks: ['own'], grants: [] } }));
+    const { version } = view;
+    const request = { ids: ['own_web', 's0'], toDeploy: 1, withSecrets: false, limitedTo: 'ci' };
+    for (const method of ['service.stopAll', 'service.removeAll', 'service.returnAll'] as const)
+      await expect(call(method, request)).rejects.toThrow('service s0 not found');
+    expect(view.version).toBe(version);
+  });
+
   test('of a rotation or restart whose last service is too large for an update', async () => {
     const stack = await openStack(120, 80);
     await stack.inflate(118, 1_000_000);

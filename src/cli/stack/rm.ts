@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import type { ApiService, ApiTask, ApiVolume, Client } from '../../client/index.ts';
 import { inParts } from '../../client/request.ts';
+import { isKind } from '../../lib/errors.ts';
 import { listed } from '../../lib/listed.ts';
 import { stopGraceMs } from '../../model/defaults.ts';
 import { stackLabel } from '../../model/services/labels.ts';
@@ -15,6 +16,7 @@ import { listNodesOf } from '../service/wait/read-services.ts';
 import { SlowStops } from '../service/wait/slow-stops.ts';
 import { declaresVolume, keepMountingSlots, mountsVolume } from '../volume/mounting-slots.ts';
 import { retryWhile, timeLimit, timeoutOption, WaitEnded, waitUntil } from '../waiting.ts';
+import { groupForRequests, tryTogether } from './many-services.ts';
 import { removeImages } from './remove-images.ts';
 import { listVolumesOf } from './volumes.ts';
 
@@ -119,9 +121,9 @@ async function find(client: Client, stack: string, services: readonly ApiService
   ]);
   const byName = (a: Removal, b: Removal) => (a.name < b.name ? -1 : 1);
   return [
-    ...services
-      .map(({ ID, Spec }): Removal => ({ kind: 'service', name: Spec.Name, remove: () => client.services.remove(ID) }))
-      .sort(byName),
+    ...groupForRequests(services.toSorted((a, b) => (a.Spec.Name < b.Spec.Name ? -1 : 1))).flatMap((group) =>
+      listServiceRemovals(client, group),
+    ),
     ...secrets
       .map(({ ID, Spec }): Removal => ({ kind: 'secret', name: Spec.Name, remove: () => client.secrets.remove(ID) }))
       .sort(byName),
@@ -132,6 +134,24 @@ async function find(client: Client, stack: string, services: readonly ApiService
       .map(({ Id, Name }): Removal => ({ kind: 'network', name: Name, remove: () => client.networks.remove(Id) }))
       .sort(byName),
   ];
+}
+
+/** Makes the removals of a group of services. The first that is carried out removes them all. */
+function listServiceRemovals(client: Client, group: readonly ApiService[]): readonly Removal[] {
+  const ids = group.map(({ ID }) => ID);
+  let areRemoved: Promise<true | undefined> | undefined;
+  const remove = async (id: string): Promise<void> => {
+    // A removal may be repeated, so a lost answer is no reason to give up.
+    areRemoved ??= tryTogether(ids, (all) => client.services.removeAll(all).then(() => true as const)).catch(
+      () => undefined,
+    );
+    if (await areRemoved) return;
+    await client.services.remove(id).catch((error: unknown) => {
+      // The group's request may have removed this service before it failed.
+      if (!isKind(error, 'not_found')) throw error;
+    });
+  };
+  return group.map(({ ID, Spec }) => ({ kind: 'service', name: Spec.Name, remove: () => remove(ID) }));
 }
 
 /**

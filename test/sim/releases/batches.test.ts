@@ -115,12 +115,13 @@ test.each(['a lost connection', 'Ctrl-C'])(
     await rig.deploy({ api: 'api:2', web: 'web:2' });
     const handlers = new Set<() => void>();
     const onInterrupt = (handle: () => void) => (handlers.add(handle), () => handlers.delete(handle));
-    const { rollback } = ServicesClient.prototype;
-    const spy = vi.spyOn(ServicesClient.prototype, 'rollback');
+    const { returnAll } = ServicesClient.prototype;
+    const spy = vi.spyOn(ServicesClient.prototype, 'returnAll');
     onTestFinished(() => spy.mockRestore());
-    spy.mockImplementationOnce(rollback).mockImplementationOnce(async () => {
+    spy.mockImplementationOnce(async function (ids, target) {
+      await returnAll.call(this, ids.slice(0, 1), target);
       if (cause === 'Ctrl-C') for (const handle of handlers) handle();
-      throw new ClusterError('unavailable', 'the line is cut');
+      throw new ConnectionError('the line is cut', { sent: true });
     });
     const { code, stderr } = await new Shell(rig.world).run('stack rollback --with-secrets shop', undefined, {
       onInterrupt,
@@ -130,6 +131,45 @@ test.each(['a lost connection', 'Ctrl-C'])(
     expect([(await rig.run(line)).code, rig.listRunning()]).toEqual([0, ['api:1', 'web:1']]);
   },
 );
+
+describe('a rollback, an ordered stop and a removal of four services', () => {
+  const keys = ['a', 'b', 'c'];
+  const together = ['returnAll', 'stopAll', 'removeAll'] as const;
+
+  /** Runs the three commands, and counts their requests by the client's method. */
+  async function countWrites(prepare: () => void = () => {}): Promise<Record<string, number>> {
+    const dependants = keys.map((key) => [key, describeServer('app:1', { depends_on: { db: healthy } })]);
+    const rig = await Rig.open({ db: describeServer('pg:1'), ...Object.fromEntries(dependants) });
+    await rig.deploy(Object.fromEntries(keys.map((key) => [key, 'app:2'])));
+    const names = [...together, 'rollback', 'act', 'remove'] as const;
+    prepare();
+    const spies = names.map((name) => vi.spyOn(ServicesClient.prototype, name));
+    onTestFinished(() => void vi.restoreAllMocks());
+    for (const [line, running] of [
+      ['stack rollback shop', ['app:1', 'app:1', 'app:1', 'pg:1']],
+      ['stack stop shop', []],
+      ['stack rm shop', []],
+    ] as const) {
+      const { code, text } = await rig.run(line);
+      expect([code, rig.listRunning()], text).toEqual([0, running]);
+      for (const key of keys) expect(text).toContain(`shop_${key}`);
+    }
+    expect(rig.store.view.count('service')).toBe(0);
+    return Object.fromEntries(names.map((name, at) => [name, spies[at].mock.calls.length]));
+  }
+
+  test('send no request for a single service', async () => {
+    expect(await countWrites()).toEqual({ returnAll: 1, stopAll: 1, removeAll: 1, rollback: 0, act: 1, remove: 0 });
+  });
+
+  test('ask a manager of 0.9.0 for each service', async () => {
+    const counts = await countWrites(() => {
+      for (const name of together)
+        vi.spyOn(ServicesClient.prototype, name).mockRejectedValue(new DaemonError(404, 'page not found'));
+    });
+    expect(counts).toMatchObject({ rollback: 3, act: 4, remove: 4 });
+  });
+});
 
 test('a stack command whose answer is lost says once how to complete it, and a refusal does not', async () => {
   const rig = await Rig.open({ api: describeServer('api:1') });

@@ -1,7 +1,7 @@
 /** The rollback of one service, by itself or as a step of its stack's rollback. */
 
 import { defined } from '../../../lib/defined.ts';
-import { ClusterError, invalid, toClusterError } from '../../../lib/errors.ts';
+import { ClusterError, invalid, isKind, toClusterError } from '../../../lib/errors.ts';
 import { sameService } from '../../../model/equal.ts';
 import { lookup } from '../../../model/lookup.ts';
 import type { ControlRequest } from '../../../model/messages/control.ts';
@@ -57,6 +57,21 @@ export const rollbackService: Handler<'service.rollback'> = async ({ store }, re
     if (toDeploy !== undefined) return inDeploy(tx, service, toDeploy, withSecrets);
     return deploy === undefined ? { spec: revisionOf(tx, service, to), to } : beforeDeploy(tx, service, deploy);
   });
+};
+
+/** Each service has an entry of its own, so the allocator frees its old ports for later ones. */
+export const returnServices: Handler<'service.returnAll'> = async (options, { ids, ...request }) => {
+  const warnings: string[][] = [];
+  try {
+    for (const id of ids) {
+      const { version } = lookup(options.store.view, 'service', id).meta;
+      warnings.push((await rollbackService(options, { ...request, id, version })).warnings);
+    }
+  } catch (error) {
+    // The caller asks again for the refused service alone, which it must not after a lost write.
+    if (isKind(error, 'deadline')) throw error;
+  }
+  return { warnings };
 };
 
 export function rollBackToPrevious(
