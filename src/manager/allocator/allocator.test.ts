@@ -218,6 +218,7 @@ describe('addresses of tasks', () => {
 
   test("of a new cluster's default network let 100 services restart twice, with no wait for a freed one", async () => {
     const world = await worldOf(3);
+    await world.cluster(5);
     await pools(world, planAddresses({}, []));
     await network(world, 'web');
     const ids = Array.from({ length: 100 }, (_, at) => `s${at}`);
