@@ -3,7 +3,7 @@
  * one of them: which managers answer, which of them has the newest data, and what may be lost.
  */
 import { ClusterError } from '../lib/errors.ts';
-import type { RecoveryReport, SurveyedManager } from '../model/messages/control.ts';
+import type { RecoveryReport, SurveyedManager } from '../model/messages/recovery.ts';
 import type { Dialer, GroupState } from '../rpc/port.ts';
 import { type GroupOptions, groupOf, groupStateOf } from './group.ts';
 

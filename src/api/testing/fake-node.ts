@@ -27,8 +27,8 @@ import type {
   NodeBackend,
   NodeInfo,
   RaftMemberInfo,
-  RecoveryReport,
 } from '../../model/messages/control.ts';
+import type { RecoveryReport } from '../../model/messages/recovery.ts';
 import type { Network, Node, Task } from '../../model/objects.ts';
 import { parseRegistryAuth } from '../../model/services/registry-auth.ts';
 import { TaskState } from '../../model/task-state.ts';

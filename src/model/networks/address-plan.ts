@@ -18,9 +18,9 @@ const dataPathPorts = { first: 1024, last: 49_151 } as const;
 /** A longer prefix leaves no room for a gateway, a virtual IP and a task. */
 const subnetSizeMax = 29;
 /**
- * The default where the pools hold as many such subnets as a cluster may have networks. A restart of
- * 100 services takes 300 addresses: their virtual IPs, and those of the old and the new tasks. On a
- * /24, half of the new tasks wait a minute for a freed address.
+ * The default where the pools hold as many such subnets as a cluster may have networks. A restart
+ * of 100 services takes 300 addresses: their virtual IPs, and those of the old and the new tasks.
+ * On a /24, half of the new tasks wait a minute for a freed address.
  */
 const roomy = { subnetSize: 22, networks: 10_000 } as const;
 const gatewaySubnetSize = 24;
