@@ -33,6 +33,10 @@ const way = values.archive
     }
   : { install: `${aptInstall} ${name}.deb`, upgrade: `dpkg -i ${name}.deb`, remove: 'apt-get purge -qqy tscluster' };
 
+/** The fresh system shares this machine's kernel, which may lack WireGuard. */
+const plain = ['--data-path', 'plain'];
+const init = `tscluster init ${plain.join(' ')}`;
+
 const hosts = await Hosts.up({ prefix: 'tspk', network: '10.131.0', count: 2 });
 const [host, other] = [hosts.host(1), hosts.host(2)];
 const root = new Root(prepared, host);
@@ -59,7 +63,7 @@ async function install(): Promise<void> {
   const before = await megabytes('/usr');
   await timed('from the file to 3/3 running', async () => {
     await timed('  install', () => root.ok(way.install));
-    await timed('  init', () => root.ok(`tscluster init --hostname first --registry-mirror ${hosts.mirrors[0]}`));
+    await timed('  init', () => root.ok(`${init} --hostname first --registry-mirror ${hosts.mirrors[0]}`));
     await root.ok(`tscluster network create shop; echo hi | tscluster secret create word -
       tscluster service create -d --name web --replicas 3 --network shop -p 8080:80 --secret word --init \
         --mount source=pages,target=/usr/share/nginx/html,volume-label=tscluster.one-node=false \
@@ -133,7 +137,7 @@ async function wrongFlags(): Promise<void> {
     '--containerd /none',
     '--label a=b,c',
   ]) {
-    const { code, stderr } = await root.run(`tscluster init ${flag}`);
+    const { code, stderr } = await root.run(`${init} ${flag}`);
     console.log(`init ${flag}: ${stderr.trim().split('\n').at(-1)?.trim()}`);
     assert.deepEqual([code, await settings()], [1, before]);
     assert.doesNotMatch(stderr, / info +daemon/);
@@ -143,7 +147,7 @@ async function wrongFlags(): Promise<void> {
 
 async function joinAndReboot(): Promise<void> {
   await other.start();
-  await other.ok(['init']);
+  await other.ok(['init', ...plain]);
   const token = (await other.ok(['join-token', '-q', 'worker'])).trim();
   const label = 'a "b" $c \\d';
   const line = `tscluster join --hostname second --label 'odd=${label}' --token ${token} ${other.address}`;
