@@ -41,3 +41,17 @@ test('the deploy that starts a service after its migration was mended by hand ha
   expect([code, rig.listRunning('web')], text).toEqual([0, ['web:2']]);
   expect(await rig.read('stack history --format {{.Outcome}} shop')).toMatch(/^worked\nfailed.*\nworked\n$/);
 });
+
+test('a new service says that its dependency is stopped, and starts once that is started', async () => {
+  const rig = await Rig.open({ db: describeServer('pg:1') });
+  await rig.run('service stop shop_db');
+  rig.services.web = describeServer('web:1', { depends_on: { db: healthy } });
+  await rig.deploy({}, '-d');
+  // That is longer than an old service waits for a dependency at its start.
+  await rig.world.pass(140_000);
+  expect(rig.listRunning()).toEqual([]);
+  expect(await rig.read('service ps --no-trunc shop_web')).toContain('shop_db has to be healthy first, but is stopped');
+  expect((await rig.run('service start shop_db')).code).toBe(0);
+  await rig.settle(3_000);
+  expect(rig.listRunning()).toEqual(['pg:1', 'web:1']);
+});
