@@ -56,8 +56,8 @@ export function listRequiredMigrations(view: ClusterView, service: Service): rea
 }
 
 /**
- * Lists the dependencies that keep running. Those of a migration count as its dependant's, so that
- * the order also holds when the migration does not run.
+ * Lists the dependencies that keep running. If `api` needs `migrate`, and that needs `db`, then
+ * `api` awaits `db` too. So the order also holds in a restart, which runs no migration.
  */
 export function listAwaited(view: ClusterView, service: Service): readonly Dependency[] {
   const awaited: Dependency[] = [];

@@ -41,7 +41,7 @@ interface ServiceProgress extends Progress {
   readonly isOneTime: boolean;
 }
 
-/** What the rules that look at several services go by. */
+/** The input of the rules that look at several services, such as `failCrashing`. */
 interface Moment {
   readonly view: ClusterView;
   readonly deploy: DeployRecord;
@@ -61,7 +61,7 @@ export function collectOneTime(services: readonly Service[]): ReadonlySet<Servic
   return new Set(services.filter((one) => awaited.has(one.spec.Name) || (isJob(one) && !hasSchedule(one.spec.Labels))));
 }
 
-/** Judges the deploy that the stack with these services is on. */
+/** Returns the outcome of a stack's present deploy. `services` are all that the stack has. */
 export function findDeployOutcome(
   view: ClusterView,
   services: readonly Service[],
@@ -74,7 +74,7 @@ export function findDeployOutcome(
   const select = (...states: readonly Progress['state'][]) => all.filter(({ state }) => states.includes(state));
   const [served, behind] = [select('served'), select('open', 'blocked', 'failed')];
   const names = new Set(all.map(({ name }) => name));
-  // To remove a service that has failed does not mend its deploy.
+  // Without this, `service rm` of the one service that has failed would make the deploy a success.
   const hasLost = known?.state === 'failed' && known.services.some((name) => !names.has(name));
   const removed = (findHistory(services)?.removed ?? [])
     .filter(({ name, last, isChanged }) => isChanged && last === deploy.number && !names.has(name))
@@ -87,7 +87,8 @@ export function findDeployOutcome(
     ...(behind.some(({ isOneTime }) => isOneTime) && { lacksRun: true as const }),
     ...(all.some(isUnderWay) && { isOpen: true as const }),
   };
-  // The causes stay once all services have ended: their rollback would look like their failure.
+  // Once no service is under way, the stored causes are final. Otherwise a service that has worked,
+  // and is then rolled back with the others, would be listed as failed too.
   if (known?.state === 'failed' && (!known.isOpen || known.failures === undefined)) {
     const { isInPart: _, lacksRun: __, isOpen: ___, ...causes } = known;
     return { ...causes, ...facts };
@@ -149,7 +150,10 @@ function listServiceProgress(
   return rules.reduce<readonly ServiceProgress[]>((all, rule) => rule(all, moment), alone);
 }
 
-/** Fails the new services that keep crashing, unless they may be waiting for one that starts. */
+/**
+ * Fails the new services that keep crashing, but not while an unrelated service is under way. A
+ * site without `depends_on` may crash only until its database is up.
+ */
 function failCrashing(all: readonly ServiceProgress[], { view, now, readyAt }: Moment): readonly ServiceProgress[] {
   const verdicts = new Map(
     all.flatMap((one) => {

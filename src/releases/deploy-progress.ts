@@ -29,7 +29,10 @@ import { findStartVerdict } from './start-verdict.ts';
 import { findTrial, getTrial, hasAnyServed, hasServed, hasWorked } from './trial.ts';
 
 export interface Progress {
-  /** `idle`: it has nothing to show. `blocked`: it waits for another service, which has failed. */
+  /**
+   * `idle`: the deploy needs no proof from it, as from an unchanged service or a scheduled job.
+   * `open`: it may still work or fail. `blocked`: it waits for another service, which has failed.
+   */
   readonly state: 'served' | 'idle' | 'open' | 'blocked' | 'failed';
   /** Why it has failed, or is blocked. */
   readonly message?: string;
@@ -80,8 +83,9 @@ export function waitsForDependency(view: ClusterView, service: Service): boolean
 }
 
 /**
- * Whether the first start of an unchanged service has become possible during the deploy, as when
- * that mends its dependency. Its tasks learn of that a moment after the dependency has worked.
+ * Whether the deploy has let an unchanged service start for the first time, as when `web` has
+ * waited for a broken `db`, and the deploy mends only `db`. The tasks of `web` show their wait for
+ * a moment longer, so this also looks at the dependencies themselves.
  */
 function isSetOff(view: ClusterView, service: Service, { waitingBefore }: DeployRecord): boolean {
   if (waitingBefore?.includes(service.spec.Name) !== true || isStopped(service)) return false;
@@ -100,8 +104,9 @@ function findWaitingWriteProgress(view: ClusterView, service: Service, now: numb
 }
 
 /**
- * Lets a deploy wait for an update that it has found under way, as that of a detached deploy, since
- * its file asks for that code too. A service that is in trouble already says nothing about it.
+ * Returns the progress of a service that the deploy has not written. If an earlier
+ * `stack deploy -d` has begun an update that still runs, this deploy waits for it, since its file
+ * asks for that code too. It does not wait for one whose tasks crash or find no node.
  */
 function findUnchangedProgress(view: ClusterView, service: Service, { asked, at }: DeployRecord): Progress {
   const { updateStatus: status } = service;
@@ -117,8 +122,9 @@ function findUnchangedProgress(view: ClusterView, service: Service, { asked, at 
 }
 
 /**
- * Whether the service still has the code of the deploy, perhaps restarted or after a rotation. What
- * a rollback has brought is no rotation, even if an earlier rotation had brought the same version.
+ * Whether the service still has the code of the deploy, perhaps restarted or after a rotation.
+ * After a rollback, the secrets count too: if the deploy brought password C and the service is back
+ * on B, the deploy is undone, even if B once came by a rotation.
  */
 function hasItsCode(view: ClusterView, service: Service, deploy: number): boolean {
   const given = findDeployedRevision(view, service, deploy);
@@ -131,7 +137,8 @@ function hasItsCode(view: ClusterView, service: Service, deploy: number): boolea
 
 function findRunProgress(view: ClusterView, job: Service, { number, asked, at }: DeployRecord, now: number): Progress {
   const isChanged = findPoint(job, number)?.isChanged === true;
-  // An earlier run that nothing needs may be that of a job which has left the file.
+  // Without `--prune`, a job stays after it has left the file, and its failed run must not fail
+  // each later deploy. So a run from before the deploy counts only for a migration.
   const isEarlier = !isChanged && asked !== undefined && (job.jobStatus?.lastExecution ?? at) < at;
   if (hasSchedule(job.spec.Labels) || (isEarlier && !isMigration(view, job))) return { state: 'idle' };
   if (!hasItsCode(view, job, number)) return findReplacedProgress(view, job, number, now);

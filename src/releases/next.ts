@@ -30,11 +30,14 @@ import { findStoredFailure } from './deploy-failure.ts';
 import { hasRun, isCancelled, migrationsOf, type StartWait, sentAt } from './migration.ts';
 import { assessChange, assessDeadline, type Change, failed, underway } from './order.ts';
 
-/** Docker's `stack deploy` asks a registry between any two services. */
+/**
+ * How long a write of Docker's `stack deploy` waits for a migration that may still be sent. That
+ * client may ask a registry between any two writes.
+ */
 const reorderMs = 30_000;
 
 export interface NextWait extends StartWait {
-  /** The service that is the cause. If the write itself was refused, that is its own. */
+  /** The service that the write waits for, or its own service if the write was refused. */
   readonly dependency: string;
   /** The wait goes on until somebody starts that service. */
   readonly needsStart?: true;
@@ -116,8 +119,9 @@ export function isInDeploy(dependency: Service, service: Service, { records: { s
 
 /**
  * Lists the new services that take a route from this write, and may not start before a migration.
- * The write waits for whatever they wait for, so that the route is served meanwhile. A taker that
- * depends on the giver is left out, since each would wait for the other.
+ * If a deploy moves a route from `web` to such an `api`, the write of `web` waits as long as `api`
+ * does, so that the route is served meanwhile. An `api` that depends on `web` is left out, since
+ * each would wait for the other.
  */
 export function listUnreleasedTakers(view: ClusterView, service: Service, { spec }: AskedWrite): readonly Service[] {
   if (spec === undefined) return [];
@@ -182,7 +186,8 @@ function listWaits(subject: Subject, awaited: AwaitedChange, dependencies: reado
     if (change.state === 'failed') return dependency.isOptional ? [] : fail(change.why);
     const { state: _, ...details } = change;
     const text = `${describeDependency(dependency)}${change.needsStart ? ', but is stopped' : ''}`;
-    // No command may wait for a start that nobody has asked for.
+    // If the dependency is stopped and this service is not, a command would wait until somebody
+    // starts the dependency. So the command fails, although the write stays (`isFinal`).
     const hasFailed = change.needsStart === true && !isStopped(service);
     return { text, hasFailed, dependency: name, ...details };
   });
@@ -218,7 +223,7 @@ function hasFailedDeploy({ view, service, write }: Subject, { service: other }: 
 }
 
 function assessServer({ view, service, write, now }: Subject, dependency: Dependency): Change | undefined {
-  // In a stopped stack, the start is the first try of the dependency's code.
+  // Both are stopped, and the dependency has new code. Only its start will show whether that works.
   const isUntried = isStopped(service) && isStopped(dependency.service) && bringsNewCode(view, dependency.service);
   if (isUntried && write.rotation === undefined) return { ...underway, needsStart: true };
   // A job may have only one attempt, so it waits for the whole change, and not for its first task.
@@ -226,13 +231,14 @@ function assessServer({ view, service, write, now }: Subject, dependency: Depend
   return isMet ? undefined : assessChange(view, dependency, now);
 }
 
-/** Whether the write that lies beside the dependency is the change that matters. */
+/** Whether the dependency's own waiting or failed write decides, rather than its tasks. */
 function dependsOnRecord({ service, write }: Subject, dependency: Dependency): boolean {
   const { next } = dependency.service;
-  // A rotation waits for no release.
+  // A new password does not wait for the dependency's new code, which may never come.
   if (next === undefined || (write.rotation !== undefined && next.rotation === undefined)) return false;
   if (next.failure === undefined || isRun(dependency)) return true;
-  // After an earlier failure the dependency runs what it had, so it keeps nothing back.
+  // If the dependency's write had failed before this one was asked for, the dependency still runs
+  // its old code. That holds this write up only if both are of one deploy.
   const isOfDeploy = next.records.step !== undefined && isInDeploy(dependency.service, service, write);
   return isOfDeploy || next.failure.at >= write.at;
 }

@@ -1,6 +1,7 @@
 /**
- * The order of starts. A service's spec is always one that may run (`next.ts`), so these waits only
- * smooth a start, a restart or a rollback, and all have a limit. Pure.
+ * The order of starts, such as `db` before `web`. New code waits outside the service's spec
+ * (`next.ts`), so the spec is always safe to run. These waits only smooth a start, a restart or a
+ * rollback, and all have a limit. Pure.
  */
 
 import { defined } from '../lib/defined.ts';
@@ -102,7 +103,10 @@ export function assessChange(view: ClusterView, { service, isOptional }: Depende
   return hasWorked(view, service) ? undefined : assessDeadline(view, service, now);
 }
 
-/** Judges a job, or a service that no update judges. The caller knows that it is not done. */
+/**
+ * Says whether a job, or a service without a running update such as a new one, is still within its
+ * progress deadline. The caller knows that it has not succeeded.
+ */
 export function assessDeadline(view: ClusterView, service: Service, now: number): Change {
   const until = findProgressDeadline(view, service);
   return until !== undefined && until <= now
@@ -110,7 +114,7 @@ export function assessDeadline(view: ClusterView, service: Service, now: number)
     : { ...underway, ...defined({ until }) };
 }
 
-/** Whether a job, or a service that no update judges, has used up its progress deadline. */
+/** Whether a job, or a service without a running update, has used up its progress deadline. */
 export function hasMissedDeadline(view: ClusterView, service: Service, now: number): boolean {
   return assessDeadline(view, service, now).state === 'failed';
 }

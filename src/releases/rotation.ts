@@ -10,8 +10,8 @@ import type { FileVersion, Rotation } from '../model/services/service.ts';
 import type { TaskSpec } from '../model/spec.ts';
 
 /**
- * The most rotations that a service records. That is more than the latest revisions that it keeps,
- * because those of its stack's deploys outlast later ones.
+ * The most rotations that a service records. That is more than its number of recent revisions,
+ * because a rollback may also return to an older one that a deploy of its stack has had.
  */
 const rotationsMax = 30;
 

@@ -44,12 +44,16 @@ export function findStartVerdict(view: ClusterView, service: Service, now: numbe
   // An update has its own verdict, and is first left to end.
   if (isStopped(service) || isUpdating(service)) return undefined;
   const verdict = findFirstStartVerdict(view, service) ?? findFailedStartsVerdict(view, service);
-  // A deploy's service may need the deploy's other services, so the deploy judges its crashes.
+  // A deployed service may crash only until another of its stack is up, so its crashes are left to
+  // `failCrashing` in `deploy-outcome.ts`.
   const crashes = service.deployed === undefined ? findCrashVerdict(view, service, now) : undefined;
   return verdict ?? (crashes?.HasFailed ? crashes : findPortsVerdict(view, service, now));
 }
 
-/** A route's failure comes first. Its doubt comes last, since not every command waits for it. */
+/**
+ * Returns the verdict on the routed and the published ports. A failed route comes first. A route
+ * that may still open comes last, since not every command waits for it.
+ */
 function findPortsVerdict(view: ClusterView, service: Service, now: number): StartVerdict | undefined {
   const routed = findRoutedPortsVerdict(view, service, now);
   if (routed?.HasFailed || service.changedTargets === undefined) return routed;
@@ -84,8 +88,9 @@ export function findCrashVerdict(
 }
 
 /**
- * Returns when an update gives up a task that owes a port, and listens elsewhere. Undefined:
- * only the progress deadline does. The time begins anew with each report of where it listens.
+ * Returns when an update gives up a task that has yet to open a routed port, and listens elsewhere.
+ * Undefined: only the progress deadline does. The time begins anew with each report of where it
+ * listens.
  */
 export function findListenDeadline(task: Task, { spec }: Service): number | undefined {
   if (task.status.listeners === undefined || task.runningSince === undefined || hasOwnDeadline(spec)) return undefined;

@@ -17,7 +17,10 @@ import { isUpToDate } from '../tasks/up-to-date.ts';
 import { listTasks } from './change.ts';
 import { revisedAt } from './migration.ts';
 
-/** How long a program gets, by where it listens. One that listens nowhere has its deadline. */
+/**
+ * How long a program gets, by where it listens. One that listens nowhere gets its progress
+ * deadline.
+ */
 export interface Patience {
   readonly listenMs: number;
   readonly otherPortMs: number;

@@ -28,8 +28,8 @@ export function listUnchangedRoutes(view: ClusterView, service: Service, deploy:
 }
 
 /**
- * Whether the proxies may still count old tasks for a kept route. Under start-first, those serve
- * until the moment at which the update completes.
+ * Whether the proxies may still count old tasks for a route that worked before the deploy. Under
+ * start-first, those serve until the moment at which the update completes.
  */
 export function isHandingOver(view: ClusterView, service: Service, deploy: DeployRecord, now: number): boolean {
   const { completedAt } = service.updateStatus ?? {};
@@ -38,7 +38,10 @@ export function isHandingOver(view: ClusterView, service: Service, deploy: Deplo
   );
 }
 
-/** Names the services with a kept route among the `addresses` at which a proxy reaches no task. */
+/**
+ * Names the services with a route that worked before the deploy, and is now among the `addresses`
+ * at which a proxy reaches no task.
+ */
 export function listUnreached(
   view: ClusterView,
   services: readonly Service[],
@@ -65,7 +68,10 @@ export function noteUnreached(deploy: DeployRecord, names: readonly string[], no
   return { ...rest, unreached: { since: unreached?.since ?? now, services: names.slice(0, failuresMax) } };
 }
 
-/** Judges a service by that note. It gets as long as a route whose port has closed. */
+/**
+ * Returns the verdict on a service that `noteUnreached` has named. It gets as long as a route whose
+ * port has closed.
+ */
 export function findReachVerdict(
   { spec }: Service,
   { unreached }: DeployRecord,

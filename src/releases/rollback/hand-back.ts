@@ -1,6 +1,7 @@
 /**
- * A rollback leaves a service that its deploy lacked. But that service hands back the routes and
- * ports that the others had then, because an address can have only one service. Pure.
+ * Deploy 2 adds `api`, and moves a route or a port to it from `web`. A rollback to deploy 1 does
+ * not remove `api`. But `api` hands that address back, because an address can have only one
+ * service. Pure.
  */
 
 import type { Service } from '../../model/objects.ts';

@@ -51,7 +51,8 @@ export function chooseFiles(way: ServiceReturn): ChosenFiles {
   const replaced = listVersions(target.spec.TaskTemplate).filter(({ ID }) => !usesVersion(service.spec, ID));
   if (replaced.length === 0) return { laterFiles: [], failed: [] };
   const rotated = listRotated(service, target);
-  // Such a service has nothing to roll back, and the earlier password is no more likely to work.
+  // Only rotations have changed this service, and it keeps them even if they have failed: it has no
+  // code to roll back, and the earlier password is no more likely to work.
   if (rotated.length === replaced.length && isLeftAlone(way)) return { laterFiles: rotated, failed: [] };
   const used = listUsedVersions(way);
   const newest = replaced.flatMap((file) => used.findLast((one) => isSameFile(one, file)) ?? []);
@@ -85,7 +86,8 @@ function listUsedVersions(way: ServiceReturn): readonly FileVersion[] {
   const rotated = (service.rotations ?? []).filter(({ to }) => !isOfTarget(to) && !hasFailed(way, to));
   const worked = listTriedRevisions(stack.view, service, stack.now).flatMap(({ number, spec, trial, outcome }) => {
     if (number <= target.number) return [];
-    // The target's version may have been revoked before it came back, so it has to serve again.
+    // If B has replaced the target's password A, and a later deploy brings A back, A may have been
+    // revoked meanwhile. So it counts only once it has served again.
     const hasServed = outcome === 'applied' && trial === undefined;
     return listVersions(spec.TaskTemplate)
       .filter((file) => (isOfTarget(file) ? hasServed : isWorkingSecret(way, file)))

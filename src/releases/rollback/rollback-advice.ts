@@ -97,7 +97,8 @@ function hasWayBack(view: ClusterView, service: Service, now: number): boolean {
 
 /**
  * Names the last revision that has served, for a rollback that has ended on one which never has.
- * That can be code that the service got while it was stopped, or a kept password with a typo.
+ * That can be code that the service got while it was stopped, or a new password with a typo, which
+ * the rollback has left in place.
  */
 export function adviseAfterRollback(view: ClusterView, service: Service, now: number): Problem['remedy'] {
   const revisions = listTriedRevisions(view, service, now);
@@ -150,7 +151,8 @@ function collectUndone(stack: Stack): ReadonlySet<string> {
   const undone = services.filter(
     (one) => hasWaited(one) || (one.deployed?.Number === last && hasDeployedChange(view, one, now)),
   );
-  // The rollback of a deploy that has changed nothing but jobs that have begun would mend nothing.
+  // A rollback gives migrations and one-time jobs no other spec. So if the deploy has changed only
+  // those, it helps only where it drops a waiting write.
   const mends = undone.some((one) => hasWaited(one) || !keepsItsSpec(view, one)) && isRollbackOffered(stack);
   return new Set(mends ? undone.map(({ id }) => id) : []);
 }

@@ -71,9 +71,10 @@ export interface StackWayBack extends Pick<EarlierDeploys, 'passed'> {
 }
 
 /**
- * Finds where a rollback goes that names no deploy. After a rollback it goes further only if the
- * stack still has all that this rollback gave it. The first one after an automatic rollback stays
- * too: whoever has seen the deploy fail means that deploy, and not the good one before it.
+ * Finds where a `stack rollback` goes that names no deploy: usually to the last one that has worked
+ * before the present one. An interrupted rollback keeps its target. After a finished one, the
+ * target is the same deploy again if a service has got another spec since, or if that rollback was
+ * automatic: whoever has seen deploy 3 fail means to undo 3, and not the good deploy 2.
  */
 export function findStackWayBack(stack: Stack): StackWayBack {
   const { present, left, isAutomatic, returningTo } = stack.history;
@@ -114,10 +115,12 @@ export function isChangedByHand(stack: Stack, service: Service): boolean {
   if (returningTo !== undefined) return false;
   const hasWorked = findDeploy(history, present)?.outcome?.state === 'worked';
   if (hasWorked && getWaitingSpec(service) !== undefined) return true;
-  // Its rollback from the deploy may have kept parts of it, such as ports that it has swapped.
+  // The service's own rollback from the deploy is no change by hand, even if it has left parts of
+  // that deploy in place, such as swapped ports.
   if (isRolledBack(service) && service.revision === (findPoint(service, present)?.revision ?? 0) + 1) return false;
   if (deploys.toReversed().some(({ number }) => hasSpecOf(view, service, number))) return false;
-  // The last rollback may have kept the rules of routes that its deploy did not have.
+  // Nor is an `auth` or `allow` that the stack's last rollback has carried over from a later
+  // deploy.
   if (isSameRelease(findReturn(stack, service, present)?.spec ?? service.spec, service.spec)) return false;
   return hasWorked || getTriedRevision(view, service, now).trial === undefined;
 }
@@ -139,7 +142,8 @@ export function findReturn(
   const files = chooseFiles({ stack, service, deploy, target });
   const laterFiles = files.laterFiles.filter(({ Kind, ID }) => !withSecrets || Kind !== 'secret' || isUpload(view, ID));
   const earlier = withVersions(withPresentNetworks(view, service.id, target.spec), laterFiles);
-  // Sizes go back once. After that they are the user's again.
+  // The replicas go back only if the two deploys differ in them. So a scaling by hand outlasts a
+  // rollback of code alone, and a repeated rollback.
   const [from, to] = [history.present, deploy].map((number) => findPoint(service, number)?.mode);
   const guarded = protectRoutes(stack, service, deploy, earlier);
   const addresses = listOrphans(stack, service, deploy, guarded);
@@ -156,7 +160,11 @@ function listSiblings(view: ClusterView, { id, spec }: Service): readonly Servic
   return [...view.servicesOfStack(spec.Labels[stackLabel] ?? '')].filter((one) => one.id !== id);
 }
 
-/** Takes what a later service serves from the spec of a service that will run no task. */
+/**
+ * Returns a spec that will run no task, without the routes and ports that a later service serves.
+ * Otherwise a stopped `web` would take its route back from a running `api`, and nobody would
+ * answer.
+ */
 function leaveServed(view: ClusterView, service: Service, deploy: number, earlier: ServiceSpec): ServiceSpec {
   const serving = listSiblings(view, service).filter(
     (one) => findPoint(one, deploy) === undefined && !isOff(one) && !isUnreleased(one),
@@ -183,7 +191,10 @@ function protectRoutes(
   return keepAccessRules(spec, later);
 }
 
-/** Finds the service's spec in a deploy, with the routes of `earlier` as others had them then. */
+/**
+ * Finds the service's spec in a deploy. A route of `earlier` that another service had then is added
+ * as that service had it, so that its `auth` and `allow` count too.
+ */
 function findWithMovedRoutes(
   view: ClusterView,
   service: Service,
@@ -224,8 +235,9 @@ function listOrphans(
 }
 
 /**
- * Whether the entry is no deploy, and gives the service other code than the deploy before it. That
- * need not be the user's work: a rollback may have left the service, or have moved it alone.
+ * Whether `entry` is the history's record of changes by hand, and gives the service other code than
+ * the deploy before it. A rollback can cause that too, if it left this service out, or rolled back
+ * only this one.
  */
 export function isOffDeploy({ view, history }: Stack, service: Service, entry: number): boolean {
   const { asked, follows } = findDeploy(history, entry) ?? {};
@@ -240,7 +252,7 @@ export function listLaterWriters({ view, now }: Stack, service: Service, deploy:
   if (target === undefined) return [];
   if (!canWrite(target.spec, service) && listMountedVolumes({ ...service, spec: target.spec }).length === 0) return [];
   const revisions = listTriedRevisions(view, service, now);
-  // The images before a rollback that has served were left then.
+  // Images from before a rollback that has served do not count: older code has run on their data.
   const first = revisions.findLast(({ isRollback, trial }) => isRollback && trial === undefined)?.number ?? 0;
   const images = revisions
     .filter(({ number }) => number > target.number && number >= first)

@@ -49,7 +49,8 @@ export function findWayBack(view: ClusterView, service: Service, asked: Asked, n
   const way = { spec, to: target.number, ...defined({ skip }) };
   const rotated = listRotated(service, target);
   if (rotated.length === 0) return way;
-  // Without code to roll back, the user undoes the rotation, unless the whole deploy goes.
+  // If only a rotation lies between the two specs, `service rollback` must mean that rotation, so
+  // the old version comes back. Not so if the service goes back with its whole deploy.
   const isSame = sameRelease(service, spec.TaskTemplate, service.spec.TaskTemplate);
   if (isSame && asked.isOfDeploy !== true) return way;
   const [moment, undone] = [{ view, now }, number ?? target.number];
