@@ -15,7 +15,8 @@ import { isReady, type Sight } from './checks/left-files.ts';
 /**
  * Returns the record with which the service begins, so that its first task does not start on an
  * empty folder beside a node that has the files. Without files, a node that has the paths is
- * preferred. Undefined: the nodes that fit are alike, or the record of its name holds.
+ * preferred. Undefined: the nodes that fit are alike, or a removed service of this name has left a
+ * record, which then counts.
  */
 export function findFirstHome({ view, look }: Sight, service: Pick<Service, 'id' | 'spec'>): BindHome | undefined {
   const { id, spec } = service;

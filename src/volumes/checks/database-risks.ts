@@ -108,7 +108,7 @@ function listSecondServers(
     (other) =>
       other.id !== given.id && mayRun(view, other) && isRival(view, subject, place, resolveOneOff(view, other)),
   );
-  // A kept volume belongs to one slot, so the others have what the spec itself mounts.
+  // Replicas can meet only in what the spec itself mounts, since a kept volume belongs to one slot.
   const common = subject === given ? findDataPlace(view, subject) : undefined;
   const meetsItself = common !== undefined && mayMeetItself(view, subject.spec, common);
   return [

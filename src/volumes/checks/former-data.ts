@@ -28,7 +28,8 @@ export function listLeftByCreation(
   const former = record === undefined ? imagineRemoved(view, spec, keptVolumes) : recall(record, keptVolumes);
   const isKnown = record !== undefined || keptVolumes.length > 0;
   const left = isKnown ? compareLayouts(view, former, { spec, keptVolumes }) : [];
-  // Outside a stack, a name that is used again says nothing of the volumes that go with it.
+  // Outside a stack, a new `db` may have nothing to do with the removed `db`. So named volumes and
+  // binds do not count there, but only the kept volumes, which go by the service's name.
   if (spec.Labels[stackLabel] === undefined) return left.filter(({ current }) => readKeptOrigin(current));
   return record === undefined ? [...left, ...listFormerVolumes(view, { spec, keptVolumes })] : left;
 }
@@ -56,9 +57,10 @@ export function listLeftByRename(view: ClusterView, spec: ServiceSpec, gone: rea
 }
 
 /**
- * Lists the recorded services of the spec's stack that do not come back in `view`. A service with
- * a record of its own takes the place only of those that have come after its removal. The others
- * have run beside it, so the same file passes after `stack rm`.
+ * Lists the removed services of the stack that the new one may be under another name. If `stack rm`
+ * has removed `web` and `worker`, and only `web` comes back, it is no renamed `worker`: the two
+ * have run side by side. So for a service with a record of its own, only those count that were
+ * created after its removal.
  */
 export function listRecordedServices(
   view: ClusterView,
@@ -101,8 +103,9 @@ export function listOrphanedVolumes(view: ClusterView, { Name, Labels }: Service
 }
 
 /**
- * Makes up the service without a record that had these kept volumes. It counts as the new one
- * without the mounts that it cannot have had.
+ * Makes up a removed service of which only these kept volumes are known. It is taken to be `spec`
+ * without the mounts that it cannot have had: those at a kept volume's path, and volumes that no
+ * node has.
  */
 function imagineRemoved(view: ClusterView, spec: ServiceSpec, kept: NonNullable<Former['keptVolumes']>): Former {
   const { ContainerSpec: container } = spec.TaskTemplate;
@@ -117,7 +120,8 @@ function imagineRemoved(view: ClusterView, spec: ServiceSpec, kept: NonNullable<
 
 /**
  * Lists the named volumes that a service of this name has used, if it has no record and the new one
- * would start on a volume that no node has. Otherwise it may have left them earlier.
+ * would start on a volume that no node has. If its volumes all exist, the old service may have
+ * switched to them before its removal.
  */
 function listFormerVolumes(view: ClusterView, successor: Former): readonly LeftPlace[] {
   const { spec } = successor;

@@ -90,7 +90,8 @@ function listImportFlags(view: ClusterView, kept: KeptVolume, name: string): rea
 export function warnOfUnusedVolumes(view: ClusterView, spec: ServiceSpec, before?: ServiceSpec): readonly string[] {
   const { keptVolumes } = view.serviceByName(spec.Name) ?? {};
   if (before !== undefined && keptVolumes === undefined) return [];
-  // The cluster's copies change only once a task has run, so they show what a rollback leaves.
+  // A rollback changes the service's records at once, but their copies in `Volume.keptFor` only
+  // once a task has run. So the copies still show the volumes that the last task had.
   const inUse = listLeftVolumes(view, spec);
   const earlier = before === undefined ? inUse : listMountedVolumes({ spec: before, keptVolumes: inUse });
   return earlier

@@ -87,7 +87,8 @@ export function formatLeaveFlags(sources: Iterable<string>): string {
  * Words the refusal of one write. Our own deploy words its plan's findings with the file's lines.
  */
 export function describeRefusal(spec: ServiceSpec, left: readonly LeftData[], isNew: boolean): string {
-  // A client that changes a service reads its spec first, and the API gives each a `Runtime`.
+  // A spec without `Runtime` comes from a stack's file: `service update` sends back the spec that
+  // it has read, to which the API has added one.
   const isFromFile = stackLabel in spec.Labels && !spec.TaskTemplate.Runtime;
   const repeat = isFromFile ? 'deploy again' : 'repeat this change';
   const keeps = new Set(left.map((one) => describeKeeping(one, isFromFile, isNew)));

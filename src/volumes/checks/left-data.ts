@@ -53,7 +53,8 @@ export interface Layout {
 
 /** Lists what an update of the service leaves. */
 export function listLeftByUpdate(view: ClusterView, service: Former, spec: ServiceSpec): readonly LeftPlace[] {
-  // The number of replicas decides which slot has a kept volume, but scaling is not judged.
+  // Both sides get the old number of replicas. That number decides which slot has a kept volume, so
+  // a scaling could otherwise look like the loss of one.
   return compareLayouts(view, service, { ...service, spec: { ...spec, Mode: service.spec.Mode } });
 }
 
@@ -123,7 +124,8 @@ function listLostPaths(current: Mount, was: Layout, now: Layout): readonly LostP
     .filter((one) => mayHoldData(one) && coversFolder(one))
     .filter(({ Target }) => now.locate(Target) !== was.locate(Target));
   if (found === files) return below.map(({ Target }) => ({ path: Target, isCovered: true }));
-  // A program may be told to look elsewhere, so a mount may move, unless something takes its place.
+  // A volume may move from `/data` to `/srv`, since the program may be told to look there. But it
+  // may not if the program would then find other files at or below `/data`.
   const moved = found === undefined ? now.mounts.filter(({ Target }) => now.locate(Target) === files) : [];
   if (moved.length === 0) return [{ path: current.Target }];
   const [inside] = [...below, ...moved.filter(({ Target }) => isWithin(Target, current.Target))];
@@ -131,7 +133,8 @@ function listLostPaths(current: Mount, was: Layout, now: Layout): readonly LostP
 }
 
 /**
- * An anonymous volume becomes data by a write. A tmpfs or a read-only mount hides files on purpose.
+ * Whether the mount has data, or gets some at the first write, as an anonymous volume does. A tmpfs
+ * or a read-only mount hides files on purpose.
  */
 function mayHoldData(mount: Mount): boolean {
   const isAnonymous = mount.Type === 'volume' && !mount.Source && mount.ReadOnly !== true;

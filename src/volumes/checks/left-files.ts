@@ -49,7 +49,8 @@ interface Contents {
 
 /**
  * Returns the finding, unless the place is empty or the user has filled the new one. A silent node
- * may have files. This looks at all that it needs in one call, so that one round of questions does.
+ * may have files. This calls `look` for every site even while answers are missing, so that one
+ * round of questions to the nodes brings them all.
  */
 export function findLeftFiles(sight: Sight, place: LeftPlace): LeftData | undefined {
   const { former, spec, current, path, next, movedFrom, filledBy } = place;
@@ -60,7 +61,7 @@ export function findLeftFiles(sight: Sight, place: LeftPlace): LeftData | undefi
   const [first] = holders;
   if (first === undefined) return undefined;
   const isSilent = holders.every(({ hasFiles }) => hasFiles === undefined);
-  // A command can fill a volume from one copy only.
+  // If two nodes have files under one name, no command is advised: an import takes only one copy.
   const isCopyable = !isSilent && new Set(holders.map(({ source }) => source)).size === holders.length;
   const finding = {
     ...{ service: spec.Name, current, path },

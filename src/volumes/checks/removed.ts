@@ -65,7 +65,10 @@ export function findOwnRecord(records: readonly RemovedService[], spec: ServiceS
   return listOfStack(records, spec).find((one) => one.spec.Name === spec.Name);
 }
 
-/** Finds the hostname under which a new queue's removed self has stored its data. */
+/**
+ * Finds the hostname of the removed service whose data a new one takes over. RabbitMQ, for example,
+ * finds its files only under that name.
+ */
 export function findFormerHostname(records: readonly RemovedService[], spec: ServiceSpec): string | undefined {
   const former =
     findOwnRecord(records, spec) ?? listOfStack(records, spec).find((one) => findCommonVolume(one.spec, spec));

@@ -15,7 +15,7 @@ export interface ServiceWrite {
 }
 
 /**
- * Says why a write is refused and what to add to the spec, or returns undefined. A judge refuses
- * only a risk that the service did not have before, so that what runs already can still be changed.
+ * Says why a write is refused and what to add to the spec, or returns undefined. It refuses only a
+ * risk that the service did not have before, so that what runs already can still be changed.
  */
 export type FindRefusal = (write: ServiceWrite) => string | undefined;

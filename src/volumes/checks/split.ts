@@ -91,7 +91,10 @@ export function isTiedToFiles(view: ClusterView, spec: ServiceSpec, volume: stri
   );
 }
 
-/** Whether the service writes data to the volume. A global one means a folder on each node. */
+/**
+ * Whether the service writes data to the volume. A global service does not count, since it is meant
+ * to have a folder on each node.
+ */
 export function writesData(subject: VolumeUser, volume: string): boolean {
   return !isGlobal(subject) && listDataMounts(subject, volume).some(({ ReadOnly }) => ReadOnly !== true);
 }
