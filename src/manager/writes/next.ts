@@ -46,7 +46,10 @@ export function writeWaitingSpec(tx: Transaction, service: Service, spec: Servic
   if (askedMode !== undefined) repeatScaling(tx, service, spec.Mode);
 }
 
-/** Makes a scaling during the wait one after the write, so that a rollback leaves it. */
+/**
+ * Stores a scaling from the time of the wait again, as if it had come after the write. So a
+ * rollback of that write does not undo it.
+ */
 function repeatScaling(tx: Transaction, { id, scaling, lastSize }: Service, Mode: ServiceMode): void {
   const written = lookup(tx, 'service', id);
   tx.update('service', {

@@ -19,8 +19,10 @@ import { listLeftVolumes } from '../../volumes/kept.ts';
 import type { Transaction } from '../store/port.ts';
 
 /**
- * Records a service that is being removed, if it or another of its stack and image has data. A site
- * without data would otherwise come back as the new name of a worker that has left the file.
+ * Records a service that is being removed, if it or another of its stack and image has data. Say
+ * that `web` and `worker` share an image, only `worker` has a volume, and after `stack rm` only
+ * `web` comes back. Without its own record, it would be refused as a renamed `worker` that has lost
+ * its volume.
  */
 export function rememberService(tx: Transaction, service: Service): void {
   const { spec } = service;

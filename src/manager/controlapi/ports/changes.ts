@@ -31,8 +31,9 @@ export function refuseWrongPorts(inquiry: Inquiry, update: Update): void {
 }
 
 /**
- * Checks an update like `refuseWrongPorts`, and returns the service's `changedTargets` after it.
- * A deploy's step is never refused: it may be an interim one, and its plan has judged the end.
+ * Checks an update like `refuseWrongPorts`, and returns the service's `changedTargets` after it. A
+ * deploy's step is never refused: it may be halfway through a swap of two ports, and the deploy's
+ * plan has checked the final specs.
  */
 export function checkPortChanges(inquiry: Inquiry, update: Update, isStep: boolean): readonly ChangedTarget[] {
   if (!isStep) refuseWrongPorts(inquiry, update);

@@ -19,7 +19,10 @@ const answersLimitMs = 6_000;
 
 export type InquiryOptions = Pick<ControlApiOptions, 'store' | 'clock' | 'ask' | 'examinePort'>;
 
-/** One round of questions. A first look notes them, and a look after `ask` has the answers. */
+/**
+ * One round of questions to the nodes. A check runs twice: its first run notes the questions and
+ * gets no answers, `ask` sends them, and its second run has the answers.
+ */
 export class Inquiry {
   readonly #options: InquiryOptions;
   readonly #limitedTo: string | undefined;

@@ -50,7 +50,8 @@ export function writeOrQueue(tx: Transaction, service: Service, request: SpecReq
   else if (next?.spec !== undefined && intent === 'amend') amend(tx, service, next, request);
   else if (next?.spec !== undefined && !isRelease) writeToBoth(tx, service, { ...next, spec: next.spec }, request);
   else if (next?.rotation !== undefined && (isRelease || bringsCode(service, spec))) {
-    // The new password must not be lost with the record, nor wait for a release that may fail.
+    // A rotation waits in `next`, where this write would replace it. So it is made now: the new
+    // password must neither be lost, nor wait for a release that may fail.
     const { rotation } = next;
     const replaced = listVersions(service.spec.TaskTemplate).find(({ Name }) => Name === rotation.Name);
     const rotated = usesVersion(spec, replaced?.ID ?? '') ? withVersions(spec, [rotation]) : spec;
@@ -156,7 +157,8 @@ function writeNew(tx: Transaction, service: Service, request: SpecRequest, isRel
     ...(runsCode ? listAwaitedChanges(tx, service, write, request, isRelease) : []),
     ...takers.map(noteChange),
   ];
-  // A plan judges the stack as it will be in the end, so it writes each spec at once.
+  // The number 0 marks the dry run of a deploy. That checks the stack as it will be in the end, so
+  // it writes each spec at once.
   const isPlan = records.step?.Number === 0;
   if (after.length > 0) checkWaitingSize(spec, service.spec);
   if (after.length > 0 && isPlan) assertMayWait(tx, spec.Name, after);
@@ -166,7 +168,8 @@ function writeNew(tx: Transaction, service: Service, request: SpecRequest, isRel
 
 /**
  * Lists what new code waits for: the changes that are under way or of its own deploy, and for a
- * release each unfinished migration. Any other failure from before keeps no repair back.
+ * release each unfinished migration. A dependency whose update has failed earlier does not count,
+ * or it would block the write that repairs this service.
  */
 function listAwaitedChanges(
   tx: Transaction,

@@ -127,8 +127,8 @@ function rollBack(
     );
     writeService(tx, service, auth === undefined ? draft : { ...draft, registryAuth: auth });
     const own = [skip && `${spec.Name} ${describeSkip(skip)}`, warning].filter((text) => text !== undefined);
-    // A stack's rollback needs no warning of kept files: its plan names them, also for services
-    // that it leaves alone.
+    // A stack's rollback needs no warning of the secrets and configs that stay: its plan names
+    // them, also for services that it leaves alone.
     for (const text of [!isOfStack && describeLaterFiles(way), describeFailed(way)])
       if (text) own.push(`${spec.Name} ${text}`);
     if (!isOfStack) own.push(...warnOfExposures(store.view, tx, service.id));

@@ -1,6 +1,7 @@
 /**
  * The leader's loop that makes each waiting write in its turn, or records that it never will. It is
- * part of the control API, because a waiting spec reserves nothing, and so meets every check again.
+ * part of the control API, because a waiting spec has to pass every check again: another service
+ * may have taken its port meanwhile.
  */
 
 import type { Clock } from '../../../lib/clock.ts';
@@ -102,7 +103,7 @@ async function takeTurn(options: TurnsOptions, id: string): Promise<void> {
   const { next } = store.view.get('service', id) ?? {};
   if (next === undefined) return;
   const { spec, limitedTo, records } = next;
-  // Another record has made an event of its own, and gets its own turn.
+  // If another write has replaced this one in `next` meanwhile, the loop gives that its own turn.
   const findService = (tx: Transaction): Service | undefined => {
     const service = tx.get('service', id);
     return sameSpec(service?.next, next) ? service : undefined;
@@ -141,7 +142,8 @@ function checkAgain(tx: Transaction, inquiry: Inquiry, service: Service, given: 
   checkSpec(given, service);
   const spec = resolveReferences(tx, complete(given, service.spec), service.id, records?.step !== undefined);
   const checked = { view: tx, id: service.id, spec, before: service };
-  // The verdict on the data stands while the mounts do: a node that is silent now changes nothing.
+  // The nodes were asked about left files when the write began to wait. They are asked again only
+  // if the service's mounts have changed since, or a node that is silent now could fail the write.
   const mounts = service.spec.TaskTemplate.ContainerSpec.Mounts ?? [];
   if (judged === undefined || sameSpec(judged.mounts, mounts)) refuseNewRisks(checked, 'change');
   else refuseLosses(inquiry, checked, 'change', judged.leaves);

@@ -1,6 +1,7 @@
 /**
- * Turns the code that an earlier release holds into the spec that runs, and a write that waits
- * beside it. It runs again whenever 0.9.0 has led, which stores new holds.
+ * Up to 0.9.0, new code that had to wait was written into the spec at once, and its tasks were held
+ * back (`records.ts`). This gives such a service the spec that runs, and makes the held one a
+ * waiting write. It runs again whenever 0.9.0 has led, which stores new holds.
  */
 
 import { defined } from '../../../lib/defined.ts';

@@ -1,4 +1,7 @@
-/** Finds the code that an earlier release holds, its cause, and what runs meanwhile. Pure. */
+/**
+ * Finds the services whose new code an earlier release holds back (`records.ts`), what that code
+ * waits for, and which revision runs meanwhile. Pure.
+ */
 
 import { defined } from '../../../lib/defined.ts';
 import { sameCode } from '../../../model/equal.ts';
@@ -133,7 +136,8 @@ function assessDependencies(
     causes.set(other.spec.Name, change.state === 'failed' ? change.why : findStoredCause(view, other));
     return true;
   });
-  // Today's rules take a dependency's spec for one that may run, so they misjudge a held one.
+  // `listOpenChanges` assumes that a dependency may run its spec. For one whose own code is held,
+  // `found` decides instead.
   const all = [...listDependencies(view, service).filter(isRun), ...listAwaited(view, service)].filter(counts);
   const open = all.flatMap(({ service: other, isOptional }) => {
     const dependency = other.spec.Name;

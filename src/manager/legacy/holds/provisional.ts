@@ -1,7 +1,7 @@
 /**
- * A converted hold beside a manager of 0.9.0, which may lead again. It finds the service on the
- * revision that runs, and passes the waiting write on unread. So the record is provisional, and no
- * kind of entry, until every manager reads it.
+ * During an upgrade, a manager of 0.9.0 may lead again after `convert.ts` has made a waiting write.
+ * It runs the service's old code, and passes `Service.next` on unread. So that write is provisional
+ * until every manager reads it, and until then `model/kinds.ts` does not refuse it.
  */
 
 import { listManagersBehind, waitingUpdatesKind } from '../../../model/kinds.ts';
@@ -21,8 +21,8 @@ import { omitNext } from '../../writes/service.ts';
 import { findStackHistory, getHold, type OldService, omitHold } from './records.ts';
 
 /**
- * Stores the record. A service without a running revision keeps a hold for 0.9.0, to which its
- * dependencies look well now that they are on their running revisions.
+ * Stores the write as provisional. A service without a running revision also keeps a hold.
+ * Otherwise 0.9.0 would see its dependencies work, on their old revisions, and start its new code.
  */
 export function storeProvisional(tx: Transaction, service: Service, next: NextSpec): void {
   const { revision = 1, specVersion } = service;
@@ -76,7 +76,10 @@ function correctOutcome(tx: Transaction, stack: string, history: StackHistory, n
   writeHistory(tx, stack, { ...history, deploys });
 }
 
-/** Makes the provisional records final once every manager reads them. That keeps 0.9.0 out. */
+/**
+ * Makes the provisional records final once every manager reads them. From then on, no node of 0.9.0
+ * can become a manager.
+ */
 export function confirmWaitingWrites(options: Pick<CommitLoopOptions, 'store' | 'clock' | 'log'>): LeaderLoop {
   const { view } = options.store;
   // No record becomes provisional while this manager leads.
