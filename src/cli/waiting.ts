@@ -68,7 +68,9 @@ export interface Wait {
   /** An event of this type makes the wait poll at once. */
   readonly wakesOn?: 'service' | 'cluster';
   readonly pollMs?: number;
-  /** Returns the time after a costly look in which neither `pollMs` nor an event starts the next. */
+  /**
+   * Returns the time after a costly look in which neither `pollMs` nor an event starts the next.
+   */
   readonly getRestMs?: () => number;
 }
 

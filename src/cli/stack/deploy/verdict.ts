@@ -11,7 +11,7 @@ import type { Target } from '../../service/wait/target.ts';
 import { describeWayBack } from '../../service/wait/ways-out.ts';
 import { hasEndedBy, type TimeLimit, waitUntil } from '../../waiting.ts';
 
-/** The history judges every service, so that of a large stack is read less often. */
+/** Each read of the history looks at every service, so a large stack is polled less often. */
 const pollMs = 200;
 const pollMsPerService = 2;
 /**
@@ -114,8 +114,9 @@ function readState(deploy: ApiDeploy): DeployState {
 }
 
 /**
- * Reads the last deploy for one that has changed nothing. Its failures count only for services that
- * have not gone back by themselves, since the file may be the one from before it.
+ * A deploy that has changed nothing has no entry, so this reads that of the last deploy. A failure
+ * there does not count for a service that has rolled back since: this file may be the one from
+ * before the failure.
  */
 function readRepeated(deploy: ApiDeploy, targets: readonly Target[]): DeployState {
   const counted = new Set(

@@ -33,8 +33,9 @@ function getThrowAway(now: number): string {
 }
 
 /**
- * Whether a host's challenge could not be answered over HTTPS for lack of a certificate. A CDN may
- * redirect the CA there. A wildcard's certificate will do, and the host's own would hide it.
+ * Whether a host needs an untrusted certificate until it has its own, because a CDN may redirect
+ * the CA's challenge to HTTPS. Not if a wildcard's certificate covers the host: the untrusted one
+ * would hide it.
  */
 function needsThrowAway({ host, thumbprint }: SiteRecord, sites: NetworkState['sites']): boolean {
   return thumbprint !== undefined && !host.startsWith('*') && sites?.get(wildcardOf(host))?.pem === undefined;

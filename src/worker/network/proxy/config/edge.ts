@@ -57,7 +57,7 @@ frontend web
 /**
  * Returns the backend that leads from the edge to the routers. If a task closes without an answer,
  * HAProxy sends 502 only where both connections are new. Otherwise it closes too, which invites the
- * client to repeat the request. So only the first try of a safe request uses kept connections, and
+ * client to repeat the request. So only the first try of a safe request reuses a connection, and
  * all others get new ones. New connections also lead from a process that has handed over, and hears
  * of no more changes, to the current one.
  */

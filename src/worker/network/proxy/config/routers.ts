@@ -120,7 +120,8 @@ function choiceRules(dir: string): string {
 
 /**
  * Returns the rules that let a request over HTTPS skip the router's later rules, if its host has
- * one route with one release. A route with `rate` needs them to tell a second try.
+ * one route with one release. A route with `rate` needs them: they mark a second try, which must
+ * not be counted again.
  */
 function writeShortcut(dir: string): string {
   const { map } = pathsIn(dir);

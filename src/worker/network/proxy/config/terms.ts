@@ -11,7 +11,10 @@ export const has = (variable: string): string => `{ var(txn.${variable}) -m foun
 export const upTo = (count: number): number[] => Array.from({ length: count }, (_, at) => at + 1);
 
 export const isGrpc = `-m reg '^application/grpc($|[+;])'`;
-/** The edge gives this header to each request that it will not repeat. So `last` knows a retry. */
+/**
+ * The edge gives this header to each request that it will not repeat. The router `last` gets these
+ * and all second tries, so there a request without it is a second try.
+ */
 export const onlyTryMark = 'x-tscluster-only-try';
 /**
  * Marks what is to be compressed. As a header of a request, it is the edge's offer to compress. In
