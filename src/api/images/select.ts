@@ -75,7 +75,7 @@ export function isListedAs({ RepoTags, RepoDigests }: ImageDocument, name: strin
   return digest === undefined || RepoDigests.includes(`${repository}@${digest}`);
 }
 
-/** Selects the kept images that share a digest or a repository with one of the references. */
+/** Selects the managers' images that share a digest or a repository with one of the references. */
 export function selectAlike(
   rows: readonly ClusterImageRow[],
   references: readonly string[],

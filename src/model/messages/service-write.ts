@@ -31,8 +31,8 @@ export interface DeployRecords {
   /** The id of the plan's `lastKeeper`, which the creation of this service removes. */
   readonly replaces?: string;
   /**
-   * The volumes and node paths that this write may leave, since its plan has judged them, and the
-   * keys of the records of removed services that it ends.
+   * The volumes and node paths that this write may leave, since the check of the whole deploy has
+   * let them through, and the keys of the records of removed services that it ends.
    */
   readonly leaves?: readonly string[];
   /** The spec's migrations that the same command of Docker's client has written before. */

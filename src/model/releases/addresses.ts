@@ -107,7 +107,8 @@ export function omitAddresses(spec: ServiceSpec, addresses: readonly string[]): 
 
 /**
  * Lists the addresses of `holder` that another service needs to go from `present` to `earlier`. Any
- * route needs the ports of the proxy. A port that both have now is one on different hosts.
+ * route needs the ports of the proxy. A port that both publish now is no conflict, since they have
+ * it on different hosts.
  */
 export function listContested(
   holder: ServiceSpec,

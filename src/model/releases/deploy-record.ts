@@ -44,7 +44,10 @@ interface RemovedService {
 
 export interface DeployRecord {
   readonly number: number;
-  /** The deploy that was the present one when this one began, or the last kept one before it. */
+  /**
+   * The deploy that was the present one when this one began, or the last one before it that the
+   * history still has.
+   */
   readonly follows?: number;
   /**
    * The `Number` that its client sends with each step. Absent: the record stands for changes by
@@ -116,7 +119,7 @@ export interface DeployPoint {
   readonly revision: number;
   /** Recorded too, because scaling makes no revision. */
   readonly mode: ServiceMode;
-  /** That one deploy has to show that the service works. */
+  /** That deploy has worked only if this service does, as when it has written the service. */
   readonly isChanged?: true;
   /** That deploy's write has not been made, so `revision` is still the one from before it. */
   readonly isWaiting?: true;

@@ -96,7 +96,7 @@ export function offerTask(view: ClusterView, { spec, task }: VolumeConsumer): st
   if (view.serviceByName(spec.Name)?.stopped === true) return `tscluster service start ${spec.Name}`;
   const slots = new Set([...view.tasksOfService(task.serviceId)].filter(isInSlot).map(({ slot }) => slot));
   if (slots.has(task.slot) || spec.Mode.Replicated === undefined) return undefined;
-  // New replicas take the lowest free slots, and scaling down may have kept higher ones.
+  // New replicas take the lowest free slots, and scaling down may have left higher ones.
   const needed = task.slot + [...slots].filter((slot) => slot > task.slot).length;
   return needed > replicasOf(spec) ? `tscluster service scale ${spec.Name}=${needed}` : undefined;
 }
