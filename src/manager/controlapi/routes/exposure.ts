@@ -2,7 +2,13 @@
 import type { Node, Service } from '../../../model/objects.ts';
 import { describeBypassingPort } from '../../../model/routes/bypass.ts';
 import { routeAddress } from '../../../model/routes/route.ts';
-import { clusterRoutes, isProxyNode, routesOf, type ServiceRoute } from '../../../model/routes/routing.ts';
+import {
+  clusterRoutes,
+  isProxyNode,
+  listNearbyRoutes,
+  routesOf,
+  type ServiceRoute,
+} from '../../../model/routes/routing.ts';
 import { ownLabels, stackLabel } from '../../../model/services/labels.ts';
 import type { PortConfig, ServiceSpec } from '../../../model/spec.ts';
 import { scopeOf } from '../../../model/values/ip.ts';
@@ -25,20 +31,25 @@ const stackOf = ({ spec }: Service) => spec.Labels[stackLabel];
  * a moment.
  */
 export function findExposures(before: ClusterView, after: ClusterView): readonly Exposure[] {
-  const known = new Set(clusterRoutes(before).map(({ route }) => routeAddress(route)));
-  const hosts = Map.groupBy(clusterRoutes(after), ({ route }) => route.host);
+  const ofPorts = [...after.list('service')].flatMap((one) => warnOfNewPorts(before.get('service', one.id), one));
+  return [...warnOfNewRoutes(clusterRoutes(before), clusterRoutes(after)), ...ofPorts];
+}
+
+function warnOfNewRoutes(before: readonly ServiceRoute[], after: readonly ServiceRoute[]): readonly Exposure[] {
+  const known = new Set(before.map(({ route }) => routeAddress(route)));
+  const hosts = Map.groupBy(after, ({ route }) => route.host);
   const ofPaths = warnOfOpenPaths(before, after).map((one): Exposure => ({ ...one, kind: 'leader' }));
   const ofHosts = [...hosts.values()].flatMap((ofHost) =>
     ofHost.flatMap((one) => (known.has(routeAddress(one.route)) ? [] : warnOfSharedHost(one, ofHost))),
   );
-  const ofPorts = [...after.list('service')].flatMap((service) => {
-    const old = before.get('service', service.id);
-    if (old === service) return [];
-    // A spec asks for its open port, so only the change that brings it says so.
-    const told = old === undefined ? [] : warnOfOpenPorts(old).map(({ text }) => text);
-    return warnOfOpenPorts(service).filter(({ text }) => !told.includes(text));
-  });
-  return [...ofPaths, ...ofHosts, ...ofPorts];
+  return [...ofPaths, ...ofHosts];
+}
+
+/** A spec asks for its open port, so only the change that brings it says so. */
+function warnOfNewPorts(old: Service | undefined, service: Service): readonly Exposure[] {
+  if (old === service) return [];
+  const told = old === undefined ? [] : warnOfOpenPorts(old).map(({ text }) => text);
+  return warnOfOpenPorts(service).filter(({ text }) => !told.includes(text));
 }
 
 /**
@@ -51,8 +62,14 @@ export function warnOfExposures(before: ClusterView, after: ClusterView, service
     const routes = spec?.Labels[ownLabels.routes.name];
     return routes && JSON.stringify([routes, listReachablePorts(spec).map(({ TargetPort }) => TargetPort)]);
   });
-  if (old === fresh) return [];
-  return findExposures(before, after).flatMap(({ serviceIds, text }) => (serviceIds.includes(serviceId) ? text : []));
+  const service = after.get('service', serviceId);
+  if (old === fresh || service === undefined) return [];
+  const routes = routesOf(service.spec);
+  const exposures = [
+    ...warnOfNewRoutes(listNearbyRoutes(before, routes), listNearbyRoutes(after, routes)),
+    ...warnOfNewPorts(before.get('service', serviceId), service),
+  ];
+  return exposures.flatMap(({ serviceIds, text }) => (serviceIds.includes(serviceId) ? text : []));
 }
 
 /**

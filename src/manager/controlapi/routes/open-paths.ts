@@ -8,7 +8,7 @@ import type { PlanRequest } from '../../../model/messages/control.ts';
 import type { RefusedService } from '../../../model/messages/plan-findings.ts';
 import type { Service } from '../../../model/objects.ts';
 import { listProtections, listWholeFamilies, type Route, routeAddress } from '../../../model/routes/route.ts';
-import { clusterRoutes, routesOf } from '../../../model/routes/routing.ts';
+import { clusterRoutes, listNearbyRoutes, routesOf } from '../../../model/routes/routing.ts';
 import { ownLabels, stackLabel } from '../../../model/services/labels.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import type { ServiceWrite } from '../../../volumes/checks/service-write.ts';
@@ -29,7 +29,7 @@ interface OpenPath extends OwnedRoute {
 export function refuseOpenPaths({ view, id, spec, before }: ServiceWrite): void {
   const { name } = ownLabels.routes;
   if (spec.Labels[name] === before?.spec.Labels[name]) return;
-  const present = clusterRoutes(view);
+  const present = listNearbyRoutes(view, routesOf(spec));
   const planned = [
     ...present.filter(({ service }) => service.id !== id),
     ...routesOf(spec).map((route) => ({ service: { id, spec }, route })),
@@ -59,10 +59,10 @@ export function listOpenPathRefusals(
  * new rule. `serviceIds` are the services of both routes.
  */
 export function warnOfOpenPaths(
-  before: ClusterView,
-  after: ClusterView,
+  before: readonly OwnedRoute[],
+  after: readonly OwnedRoute[],
 ): readonly { readonly text: string; readonly serviceIds: readonly string[] }[] {
-  return listNewOpenPaths(clusterRoutes(before), clusterRoutes(after)).map(({ service, route, above }) => ({
+  return listNewOpenPaths(before, after).map(({ service, route, above }) => ({
     text: `route ${routeAddress(route)} of ${service.spec.Name} is open below ${describeRules(above.route)}: give it its own, unless it should be open`,
     serviceIds: [service.id, above.service.id],
   }));

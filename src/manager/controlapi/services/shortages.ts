@@ -80,12 +80,17 @@ export class Shortages {
       return tasks === 0 || isStopped(view.serviceByName(one.Name) ?? {}) ? 0 : tasks;
     };
     if (count(spec) === 0) return undefined;
-    const nodes = [...view.list('node')].filter(
-      (one) => one.status.state !== 'down' && one.spec.Availability !== 'drain',
-    );
     const needed = this.#sum('nodes', count, spec, () => view.list('service'));
-    if (nodes.length === 0 || needed <= nodes.length * containersMax) return undefined;
-    return `a node has addresses for ${containersMax} containers, and the cluster would have ${needed} on ${plural(nodes.length, 'node')}: run fewer tasks, or add nodes`;
+    let nodeCount = 0;
+    for (const {
+      status,
+      spec: { Availability },
+    } of view.list('node')) {
+      if (status.state !== 'down' && Availability !== 'drain') nodeCount += 1;
+      if (needed <= nodeCount * containersMax) return undefined;
+    }
+    if (nodeCount === 0) return undefined;
+    return `a node has addresses for ${containersMax} containers, and the cluster would have ${needed} on ${plural(nodeCount, 'node')}: run fewer tasks, or add nodes`;
   }
 
   #findPortShortage(spec: ServiceSpec): string | undefined {
