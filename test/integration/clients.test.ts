@@ -128,6 +128,13 @@ const session: readonly (readonly [string, RegExp])[] = [
 ];
 
 describe.each(dockers)('$name', ({ path }) => {
+  test.skipIf(path === undefined)('prints the refusal of a request above the limit', async () => {
+    const file = join(dev.dir, 'large.env');
+    await writeFile(file, Array.from({ length: 300 }, (_, at) => `V${at}=${'x'.repeat(50_000)}\n`).join(''));
+    const create = [path ?? '', 'service', 'create', '-d', '--no-resolve-image', '--env-file', file, 'app'];
+    await expect(run(create)).rejects.toThrow('Request body is too large: the limit is 2 MiB');
+  });
+
   test.skipIf(path === undefined)('creates, updates, rolls back, lists, inspects and removes', async () => {
     for (const [command, printed] of session)
       expect(await run([path ?? '', ...command.split(' ')]), command).toMatch(printed);
