@@ -198,6 +198,26 @@ describe('a group of managers', () => {
     expect(first.raft.members().map((member) => member.reachability)).toEqual(['reachable', 'reachable', 'reachable']);
   });
 
+  test('a manager that is far behind gets the log in parts of about 4 MiB', async () => {
+    const world = new World(2);
+    const [first, , third] = await world.three();
+    world.cut(third);
+    for (let at = 0; at < 24; at++) {
+      const large = { ...task(`t${at}`), serviceLabels: { filler: 'x'.repeat(500_000) } };
+      await world.wait(first.store.transact((tx) => tx.create('task', large)));
+    }
+    const bytesByTime = new Map<number, number>();
+    world.loses = (message) => {
+      const now = world.runtime.now();
+      for (const { data } of message.type === 'append' ? message.entries : [])
+        bytesByTime.set(now, (bytesByTime.get(now) ?? 0) + data.length);
+      return false;
+    };
+    world.heal(third);
+    await world.wait(third.raft.waitApplied(first.store.view.version, 5_000));
+    expect(Math.round(Math.max(...bytesByTime.values()) / 1e6)).toBe(5);
+  });
+
   test('another manager takes over from a silent leader, and both are notified', async () => {
     const world = new World(3);
     const [first, second, third] = await world.three();

@@ -80,6 +80,11 @@ export interface RaftMemberOptions {
  */
 const timing = { tickMs: 60, heartbeatTicks: 3, electionTicks: 16 };
 const proposalLimitMs = 5_000;
+/**
+ * The leader encodes and sends this much in one turn to a manager that is behind, such as one that
+ * joins. It still allows 40 MB a second with a round trip of 100 ms.
+ */
+const maxInflightBytes = 4 * 1024 * 1024;
 /** The most proposals in flight. Further ones fail with `exhausted`. */
 const proposalsMax = 8_192;
 /** How long a stopping leader waits for the leadership transfer: about one election. */
@@ -148,6 +153,7 @@ export class RaftMember implements Proposer, Consensus {
       }),
       peers: this.#members.peers(self.raftId),
       proposalTimeoutMs: proposalLimitMs,
+      limits: { maxInflightBytes },
       ...(bootstrap ? { bootstrap: first } : {}),
       ...timing,
       ...defined({ forceNewCluster, tickMs, electionTicks }),
