@@ -55,6 +55,14 @@ describe('a value that equals its default is the same as none, so no task is rep
   });
 });
 
+test('another version of a secret or config makes another spec, and an empty list does not', () => {
+  const withFiles = (SecretID: string, ConfigID: string) =>
+    task({}, { Secrets: [{ SecretID, SecretName: 'a' }], Configs: [{ ConfigID, ConfigName: 'a' }] });
+  const others = [withFiles('s1', 'c1'), withFiles('s2', 'c1'), withFiles('s1', 'c2')];
+  expect(others.map((other) => sameTaskSpec(withFiles('s1', 'c1'), other))).toEqual([true, false, false]);
+  expect(sameTaskSpec(task({}), task({}, { Secrets: [], Configs: null }))).toBe(true);
+});
+
 describe('false and 0 are something where they are not the default', () => {
   test.each<[string, TaskSpec]>([
     ['stopped without grace', task({}, { StopGracePeriod: 0 })],
