@@ -32,7 +32,7 @@ const removeNew = 'tscluster service rm new';
 const data: readonly Row[] = [
   deployAfter('other volumes, the old ones empty', 's/disk[0-9]+-/disk$RANDOM-/'),
   {
-    ...refuseDeployAfter('refused for data', `s|- ${dataFolder}|- other:${dataFolder}|`, 'leave-volume'),
+    ...refuseDeployAfter('refused for data', `\\|- ${dataFolder}|d; s|:/spare|:${dataFolder}|`, 'leave-volume'),
     docker,
   },
   { line: 'service update --mount-add src=new$RANDOM,dst=/data sites_site0', note: 'the old one empty', docker },

@@ -89,7 +89,11 @@ function describeSites(siteCount: number): object {
     return { ...site, image, volumes: [`disk0-${at}:/data`], deploy: { ...deploy, labels } };
   };
   const image = 'registry.test/site:release0';
-  const database = { ...describeService('postgres', 1), volumes: ['/var/lib/postgresql/data'] };
+  const describeDatabase = (at: number) => ({
+    ...describeService('postgres', 1),
+    volumes: ['/var/lib/postgresql/data', `spare${at}:/spare`],
+  });
+  const volumes = count(siteCount, (at) => [`disk0-${at}`, `spare${at}`]).flat();
   const { deploy } = describeService('migrate', 1);
   const migrate = {
     ...{ image, command: ['true'], secrets: ['users'], configs: ['page'] },
@@ -100,10 +104,10 @@ function describeSites(siteCount: number): object {
     services: {
       migrate,
       ...Object.fromEntries(count(siteCount, (at) => [`site${at}`, describeSite(at)])),
-      ...Object.fromEntries(count(siteCount, (at) => [`db${at}`, database])),
+      ...Object.fromEntries(count(siteCount, (at) => [`db${at}`, describeDatabase(at)])),
     },
     networks: { default: { ipam: { config: [{ subnet: '10.202.0.0/20' }] } } },
-    volumes: { other: {}, ...Object.fromEntries(count(siteCount, (at) => [`disk0-${at}`, {}])) },
+    volumes: Object.fromEntries(volumes.map((name) => [name, {}])),
     secrets: { users: { file: 'users' } },
     configs: { page: { file: 'page' } },
   };
