@@ -50,8 +50,8 @@ function describeApp(): object {
 }
 
 /**
- * All services share a secret and a config, and `$RELEASE` changes the first. The usual /24 would
- * make a restart of 100 services wait minutes for freed addresses.
+ * All services share a secret and a config, and `$RELEASE` changes the first. The subnet is large,
+ * so that no row waits for the addresses that the restarts of the rows before it have freed.
  */
 function describeShop(serviceCount: number, subnet: string): object {
   const services = count(serviceCount, (at) => ({
