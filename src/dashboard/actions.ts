@@ -140,7 +140,7 @@ async function serviceAction(client: Client, request: Request): Promise<Action> 
   const changed = back?.spec ?? changedSpec(service.Spec, request);
   const { Image: image } = changed.TaskTemplate.ContainerSpec;
   const lookup = request.kind === 'image' && !image.includes('@') && (await lookUpImage(client, { image, service }));
-  const spec = lookup ? pinImage(changed, lookup, (text) => notices.push(text)) : changed;
+  const spec = lookup ? pinImage(changed, lookup, (text) => notices.push(rewordForPage(text))) : changed;
   const { Forecast, Warnings } = await client.services.dryRun(spec, service.ID, { isRollback: back !== undefined });
   const update = {
     from: service.Spec,
@@ -165,6 +165,12 @@ async function serviceAction(client: Client, request: Request): Promise<Action> 
       else await client.services.rollback(service.ID, { version, to: back.revision });
     },
   };
+}
+
+/** Rewords a warning of the CLI for the page, which has no flags and marks warnings by colour. */
+function rewordForPage(warning: string): string {
+  const command = 'run "tscluster service update --with-registry-auth --image …" in your terminal';
+  return asSentence(warning.replace(/^WARNING: /, '').trim()).replace('add --with-registry-auth', command);
 }
 
 function changedSpec(Spec: ServiceSpec, { kind, value }: Request): ServiceSpec {

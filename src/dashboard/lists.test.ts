@@ -1,6 +1,8 @@
 import { expect, test } from 'vitest';
 import { anonymousLabel } from '../model/volumes/volume.ts';
-import { describeMoves, listedNames, lists } from './lists.ts';
+import { listedNames, lists } from './lists.ts';
+
+const moves = async () => [];
 
 test('an anonymous volume offers no move, and a move is no warning', async () => {
   const data = { Name: 'data', Driver: 'local', Labels: {}, Status: { Nodes: [{ Node: 'n1', Size: 1 }] } };
@@ -9,7 +11,7 @@ test('an anonymous volume offers no move, and a move is no warning', async () =>
     Warnings: ['node n3 does not answer', 'moving volume "data" from node n1 to n2: copying'],
     Moves: ['moving volume "data" from node n1 to n2: copying'],
   });
-  expect(await lists.volumes({ volumes: { list } }, { now: 0 })).toMatchObject({
+  expect(await lists.volumes({ volumes: { list, moves } }, { now: 0 })).toMatchObject({
     rows: [{ canMove: true }, { canMove: false }],
     notes: [{ text: 'node n3 does not answer' }],
   });
@@ -18,7 +20,7 @@ test('an anonymous volume offers no move, and a move is no warning', async () =>
 test('a volume on a node that is down is marked, has no user and offers no move', async () => {
   const Nodes = [{ Node: 'n1', Size: -1, UsedBy: ['db.1'], NodeDown: true }];
   const list = async () => ({ Volumes: [{ Name: 'data', Driver: 'local', Status: { Nodes } }] });
-  expect((await lists.volumes({ volumes: { list } }, { now: 0 })).rows).toMatchObject([
+  expect((await lists.volumes({ volumes: { list, moves } }, { now: 0 })).rows).toMatchObject([
     { canMove: false, cells: { Node: { text: 'n1', level: 'critical' }, 'Used by': '(node is down)' } },
   ]);
 });
@@ -29,7 +31,9 @@ test.each([
 ])('a volume %s offers a move only where the leader accepts one', async (_, users, canMove) => {
   const Nodes = users.map((UsedBy, at) => ({ Node: `n${at + 1}`, UsedBy }));
   const list = async () => ({ Volumes: [{ Name: 'cache', Driver: 'local', Status: { Nodes } }] });
-  expect((await lists.volumes({ volumes: { list } }, { now: 0 })).rows.map((row) => row.canMove)).toEqual(canMove);
+  expect((await lists.volumes({ volumes: { list, moves } }, { now: 0 })).rows.map((row) => row.canMove)).toEqual(
+    canMove,
+  );
 });
 
 test('a config is used by the service whose error page it is', async () => {
@@ -41,12 +45,22 @@ test('a config is used by the service whose error page it is', async () => {
   expect((await lists.configs(client, { now: 0 })).rows).toMatchObject([{ cells: { 'Used by': { text: 'web' } } }]);
 });
 
-test('the warning of a failed move goes with the next move of its volume', () => {
-  const move = (name: string, Phase: string) => ({ Volumes: [name], Phase, Message: `${name} ${Phase}` });
-  expect(describeMoves([move('a', 'failed'), move('b', 'failed'), move('a', 'done'), move('c', 'copying')])).toEqual([
-    { level: 'warning', text: 'b failed' },
-    { level: 'busy', text: 'c copying' },
-  ]);
+test.each([
+  ['stays while its node is down', {}, 1],
+  ['stays if it has another cause', { state: 'ready', cause: 'the disk is full' }, 1],
+  ['goes when its node is back', { state: 'ready' }, 0],
+  ['goes with its node', { To: 'x1y2z3' }, 0],
+  ['goes with its volume', { Name: 'other' }, 0],
+  ['goes with the next move of its volume', { later: [{ Volumes: ['data'], Phase: 'done' }] }, 0],
+])('the warning of a failed move %s', async (_, scene, count) => {
+  const { state = 'down', cause = 'node n2 is down', To = 'n2', Name = 'data', later = [] } = scene;
+  const failed = { Volumes: ['data'], From: 'n1', To, Phase: 'failed', Message: `could not move: ${cause}` };
+  const makeNode = (Hostname: string, State: string) => ({ Description: { Hostname }, Status: { State } });
+  const client = {
+    volumes: { list: async () => ({ Volumes: [{ Name }] }), moves: async () => [failed, ...later] },
+    nodes: { list: async () => [makeNode('n1', 'ready'), makeNode('n2', state)] },
+  };
+  expect((await lists.volumes(client, { now: 0 })).notes).toHaveLength(count);
 });
 
 const saved = { Node: 'n1', LastBackup: '2026-01-01T03:30:00Z', Claim: { Slots: ['db.1'] } };
@@ -59,7 +73,7 @@ test.each([
   ['that its task has left', false, { ...saved, NodeDown: true, Claim: undefined }],
 ])('a volume %s offers a restore: %s', async (_, canRestore, copy) => {
   const list = async () => ({ Volumes: [{ Name: 'data', Status: { Nodes: [copy] } }] });
-  expect((await lists.volumes({ volumes: { list } }, { now: 0 })).rows).toMatchObject([{ canRestore }]);
+  expect((await lists.volumes({ volumes: { list, moves } }, { now: 0 })).rows).toMatchObject([{ canRestore }]);
 });
 
 test('a secret that a setting names is in use, and a config of that name is not', async () => {

@@ -9,7 +9,6 @@ import type { ApiVolumeOnNode } from '../model/messages/api-types.ts';
 import type { ApiRoute } from '../model/messages/routes.ts';
 import { routesOf } from '../model/routes/routing.ts';
 import type { ServiceSpec } from '../model/spec.ts';
-import { hasEnded, type MoveDocument } from '../model/volumes/move.ts';
 import { anonymousLabel } from '../model/volumes/volume.ts';
 import type { Level, Status } from '../presentation/health.ts';
 import { describeTags, listImageRows } from '../presentation/image-rows.ts';
@@ -76,9 +75,12 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
         },
       })),
     );
-    // The warnings of moves are left out, because the screen follows moves by itself, and more
-    // often.
-    return { rows, notes: warn((Warnings ?? []).filter((text) => !Moves.includes(text))) };
+    const failures = await warnOfFailedMoves(
+      client,
+      rows.map(({ name }) => name),
+    );
+    // Moves under way are left out, because the screen follows them by itself, and more often.
+    return { rows, notes: warn([...failures, ...(Warnings ?? []).filter((text) => !Moves.includes(text))]) };
   },
   async images(client) {
     const [{ images, warnings }, tasks, services] = await Promise.all([
@@ -157,15 +159,24 @@ function findMoveSource(copies: readonly ApiVolumeOnNode[]): ApiVolumeOnNode | u
 }
 
 /**
- * Describes the moves that are under way, and those that have failed and were not tried again.
- * `moves` come oldest first.
+ * Warns of the moves that have failed, until the warning is out of date: the move was tried again,
+ * its volumes or one of its nodes are gone, or the node that was down is back. `names` are those of
+ * all volumes.
  */
-export function describeMoves(moves: readonly MoveDocument[]): Status[] {
-  return moves.flatMap(({ Phase, Message, Volumes }, at): Status | [] => {
-    if (!hasEnded(Phase)) return { level: 'busy', text: Message };
+async function warnOfFailedMoves(client: Client, names: readonly string[]): Promise<readonly string[]> {
+  const moves = await client.volumes.moves();
+  const failed = moves.filter(({ Phase, Volumes }, at) => {
     const isRepeated = moves.slice(at + 1).some((later) => later.Volumes.some((name) => Volumes.includes(name)));
-    return Phase === 'failed' && !isRepeated ? { level: 'warning', text: Message } : [];
+    return Phase === 'failed' && !isRepeated && Volumes.some((name) => names.includes(name));
   });
+  if (failed.length === 0) return [];
+  const nodes = await client.nodes.list();
+  const hasCause = (host: string, message: string) =>
+    nodes.some(
+      ({ Description, Status }) =>
+        Description?.Hostname === host && (Status.State === 'down' || !message.endsWith(`node ${host} is down`)),
+    );
+  return failed.flatMap(({ From, To, Message }) => (hasCause(From, Message) && hasCause(To, Message) ? Message : []));
 }
 
 function isOutOfReach({ NodeDown, Claim }: ApiVolumeOnNode): boolean {

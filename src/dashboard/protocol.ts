@@ -149,7 +149,7 @@ export interface Calls {
   };
   /** The names of the rows of all lists. */
   names: { params: Record<string, never>; result: readonly { readonly kind: ListKind; readonly name: string }[] };
-  /** The moves of tasks or volumes that are under way or have failed. */
+  /** The moves of tasks or volumes that are under way, and a rebalancing that has stopped. */
   moves: { params: { of: 'tasks' | 'volumes' }; result: readonly Status[] };
   service: { params: { id: string; values: Values }; result: ServiceDetails };
   /** The history of a stack, newest first. */
@@ -172,6 +172,11 @@ export interface Streams {
   state: Patch;
   logs: LogLine;
   events: ApiEvent;
+  /**
+   * One item: the events up to `until` that mention `text`, oldest first. It is a stream so that
+   * the next typed letter can end the search.
+   */
+  foundEvents: readonly ApiEvent[];
 }
 
 export type StreamMessage<T> = { readonly item: T } | { readonly error: string };

@@ -1,24 +1,17 @@
 /** Serves the page's WebSockets. */
 import type { WebSocket } from 'ws';
-import type { ApiEvent, Client } from '../client/index.ts';
+import type { Client } from '../client/index.ts';
 import type { Clock } from '../lib/clock.ts';
 import { invalid, messageOf } from '../lib/errors.ts';
 import { quote } from '../lib/text.ts';
-import { hideExecArguments, isBookkeeping } from '../presentation/event-text.ts';
 import { diff, emptyState, type Patch } from '../presentation/state.ts';
 import { watchCluster } from '../presentation/watch.ts';
 import type { Params } from './calls.ts';
+import { followEvents, searchEvents } from './events.ts';
 import { followLogs, newestLines } from './logs.ts';
 import { pageJson } from './page-json.ts';
 import type { StreamMessage } from './protocol.ts';
 import { runShell } from './shell.ts';
-
-const pastEventsMax = 500;
-/**
- * The actions that the events of a whole cluster show. `start` and `die` are left out, because the
- * containers of one update would hide the rest.
- */
-const clusterActions = 'create update remove exec_start exec_die archive-path extract-to-dir forward'.split(' ');
 
 interface Request {
   readonly name: string;
@@ -41,7 +34,8 @@ export async function serveStream(socket: WebSocket, { name, params, clock, conn
   };
   try {
     if (name === 'state') await sendAll(patches(client, clock, signal));
-    else if (name === 'events') await sendAll(events(client, params, signal));
+    else if (name === 'events') await sendAll(followEvents(client, params, signal));
+    else if (name === 'foundEvents') await send({ item: await searchEvents(client, params, signal) });
     else if (name === 'logs') await sendAll(newestLines(followLogs(client, params, signal), clock));
     else if (name === 'shell') await send({ item: await runShell(client, socket, { params, signal }) });
     else throw invalid(`There is no stream ${quote(name)}`);
@@ -58,21 +52,4 @@ async function* patches(client: Client, clock: Clock, signal: AbortSignal): Asyn
     yield diff(sent, state);
     sent = state;
   }
-}
-
-async function* events(client: Client, params: Params, signal: AbortSignal): AsyncGenerator<ApiEvent> {
-  const { service, task, node, values } = params;
-  const selected = Object.entries({ service, task, node }).flatMap(([key, id]) =>
-    id === undefined ? [] : [[key, [id]] as const],
-  );
-  const type = ['service', 'node', 'network', 'secret', 'config', 'volume', 'container', 'access', 'cluster'];
-  const filters = {
-    ...(selected.length === 0 ? { event: clusterActions } : Object.fromEntries(selected)),
-    type: task === undefined ? type : ['task', 'container'],
-  };
-  for await (const event of client.events(filters, signal, { tail: `${pastEventsMax}` })) {
-    if (event.message !== undefined) throw new Error(event.message);
-    if (!isBookkeeping(event)) yield values === 'shown' ? event : hideExecArguments(event);
-  }
-  throw new Error('The manager has closed the connection');
 }

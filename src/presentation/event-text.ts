@@ -41,6 +41,18 @@ function changesIn({ Type, Actor: { Attributes = {} } = {} }: ApiEvent): readonl
   return (Type === 'task' ? taskChanges(Attributes) : changes(Attributes)).filter(Boolean);
 }
 
+/** Returns the name of the event's object, without a task's id. */
+export function nameSubject({ Type, Actor }: ApiEvent): string {
+  // Docker names every cluster "default".
+  return Type === 'cluster' ? '' : (Actor?.Attributes?.['name'] ?? '').replace(/\.\w{25}$/, '');
+}
+
+/** Whether the event's row in a list contains the text, in any case. */
+export function mentions(event: ApiEvent, text: string): boolean {
+  const cells = [nameSubject(event), event.Actor?.Attributes?.['by'], describeEvent(event).text, event.Type];
+  return cells.some((cell) => cell?.toLowerCase().includes(text.trim().toLowerCase()));
+}
+
 /**
  * Whether the event only tells that the managers have written something into an object, without
  * naming what.

@@ -5,7 +5,7 @@ import { summarizeDiskUse } from '../../presentation/select.ts';
 import type { ClusterState } from '../../presentation/state.ts';
 import { type About, listKinds } from '../protocol.ts';
 import { decoded } from './format.ts';
-import { AboutContext, useCall, useCluster, useTick, useWindowEvent } from './hooks.ts';
+import { AboutContext, StaleContext, useCall, useCluster, useTick, useWindowEvent } from './hooks.ts';
 import { Badge, Empty, Header } from './parts/basics.tsx';
 import { Events } from './parts/events.tsx';
 import { Search } from './parts/search.tsx';
@@ -73,12 +73,14 @@ export function App() {
       </nav>
       <main ref={main} tabIndex={-1}>
         {state.error !== '' && (
-          <p class="notice warning" role="alert">
+          <p class="notice warning stale" role="alert">
             <strong>This page is not up to date.</strong> {state.error}
           </p>
         )}
         {state.loaded ? (
-          <Screen key={`${section}/${id}`} state={state} section={section} id={id} tab={tab} />
+          <StaleContext.Provider value={state.error !== ''}>
+            <Screen key={`${section}/${id}`} state={state} section={section} id={id} tab={tab} />
+          </StaleContext.Provider>
         ) : (
           <p class="muted">Connecting…</p>
         )}
@@ -166,6 +168,6 @@ function onKey(event: KeyboardEvent, search: () => void): void {
 }
 
 function moveFocus(step: number): void {
-  const rows = [...document.querySelectorAll<HTMLElement>('main a.name')];
+  const rows = [...document.querySelectorAll<HTMLElement>('main :is(a.name, strong.whole)')];
   rows[rows.indexOf(document.activeElement as HTMLElement) + step]?.focus();
 }

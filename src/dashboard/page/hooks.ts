@@ -14,6 +14,8 @@ import { clock } from './clock.ts';
 const callGapMs = 1_000;
 const drawGapMs = 100;
 const itemsMax = 1_000;
+/** How long the page waits for the next letter before it asks something costly. */
+export const typingMs = 400;
 
 export function useWindowEvent<E extends Event>(type: string, handle: (event: E) => void): void {
   useLayoutEffect(() => {
@@ -83,6 +85,21 @@ export function useCall<Name extends keyof Calls>(
 }
 
 export const AboutContext = createContext<About | undefined>(undefined);
+
+/** Whether the page shows the notice that it is not up to date. */
+export const StaleContext = createContext(false);
+
+/** Returns the text of a screen's filter. The browser's history has it, so Back returns to it. */
+export function useFilter(initial = ''): readonly [string, (text: string) => void] {
+  const read = () => (history.state as string | null) ?? initial;
+  const [filter, setFilter] = useState(read);
+  useWindowEvent('popstate', () => setFilter(read()));
+  const onChange = (text: string): void => {
+    setFilter(text);
+    history.replaceState(text, '');
+  };
+  return [filter, onChange];
+}
 
 /** Returns the facts about the cluster, or undefined until the manager has answered. */
 export function useAbout(): About | undefined {

@@ -1,13 +1,13 @@
 /** A button that changes the cluster. It shows the plan first, and applies only that plan. */
 
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { messageOf } from '../../../lib/errors.ts';
 import { asSentence } from '../../../lib/text.ts';
 import { hiddenValue } from '../../../model/values/hidden.ts';
 import type { ActionKind, Calls, Plan, Values } from '../../protocol.ts';
 import { call, Unavailable } from '../api.ts';
 import { clock } from '../clock.ts';
-import { type Answer, useAbout } from '../hooks.ts';
+import { type Answer, typingMs, useAbout } from '../hooks.ts';
 import { Dialog, Problem } from './basics.tsx';
 import { ValuesButton } from './values.tsx';
 
@@ -38,8 +38,6 @@ const verbs: Readonly<Record<ActionKind, string>> = {
 
 const buttons: Partial<typeof verbs> = { image: 'Update image', run: 'Run now', revision: 'Return to this' };
 
-/** A plan for an image asks a registry, so the page waits until the user has stopped typing. */
-const typingMs = 400;
 const retryMs = 2_000;
 
 export function Action(props: Props) {
@@ -67,7 +65,10 @@ function Confirmation({ kind, target, field, onDone, onClose }: Props & { onClos
   const [value, setValue] = useState(field?.value ?? '');
   const [attempt, setAttempt] = useState({ number: 0, isRunning: false, error: '' });
   const [values, setValues] = useState<Values>('hidden');
-  const { data: plan, error } = usePlan({ kind, id: target.id, value: value.trim(), values }, attempt.number);
+  const isUnchosen = field?.choices !== undefined && value === '';
+  const params = isUnchosen ? undefined : { kind, id: target.id, value: value.trim(), values };
+  const { data: plan, error } = usePlan(params, attempt.number);
+  const cancel = useRef<HTMLButtonElement>(null);
   const hasValues = values === 'shown' || plan?.effects.some((text) => text.includes(hiddenValue));
   const title = `${verbs[kind]} ${target.name}`;
   const apply = (): void => {
@@ -75,9 +76,11 @@ function Confirmation({ kind, target, field, onDone, onClose }: Props & { onClos
     setAttempt({ ...attempt, isRunning: true });
     call('apply', { id: plan.id })
       .then(onDone)
-      .then(onClose, (cause: unknown) =>
-        setAttempt({ number: attempt.number + 1, isRunning: false, error: messageOf(cause) }),
-      );
+      .then(onClose, (cause: unknown) => {
+        // The pressed button has lost the focus when it was disabled. A text field still has it.
+        if (!(document.activeElement instanceof HTMLInputElement)) cancel.current?.focus();
+        setAttempt({ number: attempt.number + 1, isRunning: false, error: messageOf(cause) });
+      });
   };
   const onSubmit = (event: Event): void => {
     event.preventDefault();
@@ -92,7 +95,9 @@ function Confirmation({ kind, target, field, onDone, onClose }: Props & { onClos
         <Problem text={attempt.error === error ? '' : attempt.error} />
         <div class="plan" aria-live="polite">
           <h3>What will happen</h3>
-          {plan === undefined && error === undefined && <p class="muted">Asking the scheduler…</p>}
+          {plan === undefined && error === undefined && (
+            <p class="muted">{isUnchosen ? 'That depends on your choice.' : 'Asking the scheduler…'}</p>
+          )}
           <ul>
             {plan?.effects.map((text) => (
               <li key={text}>{text}</li>
@@ -107,7 +112,7 @@ function Confirmation({ kind, target, field, onDone, onClose }: Props & { onClos
           {error && <p class="notice critical">{asSentence(error, target.name)}</p>}
         </div>
         <div class="actions">
-          <button type="button" onClick={onClose}>
+          <button ref={cancel} type="button" onClick={onClose}>
             Cancel
           </button>
           <button type="submit" class="primary" disabled={plan === undefined || plan.isEmpty || attempt.isRunning}>
@@ -148,6 +153,7 @@ function Field({ label, value, choices, onChange }: NonNullable<Props['field']> 
       {label}
       {choices ? (
         <select {...control}>
+          <option value="">Choose…</option>
           {choices.map((name) => (
             <option key={name}>{name}</option>
           ))}
@@ -163,10 +169,11 @@ function Field({ label, value, choices, onChange }: NonNullable<Props['field']> 
  * Asks for the plan of the current input, and never returns the plan for an earlier input. It asks
  * again while the cluster is unavailable.
  */
-function usePlan(params: Calls['plan']['params'], attempt: number): Answer<Calls['plan']['result']> {
+function usePlan(params: Calls['plan']['params'] | undefined, attempt: number): Answer<Calls['plan']['result']> {
   const key = JSON.stringify([params, attempt]);
   const [answer, setAnswer] = useState<Answer<Calls['plan']['result']> & { key?: string }>({});
   useEffect(() => {
+    if (params === undefined) return undefined;
     let isCurrent = true;
     const ask = async (): Promise<void> => {
       try {
@@ -178,6 +185,7 @@ function usePlan(params: Calls['plan']['params'], attempt: number): Answer<Calls
         if (error instanceof Unavailable) cancel = clock.timer(retryMs, ask);
       }
     };
+    // A plan for an image asks a registry, so it waits until the user has stopped typing.
     let cancel = clock.timer(answer.key === undefined ? 0 : typingMs, ask);
     return () => {
       isCurrent = false;

@@ -1,12 +1,12 @@
 /** The small parts that all screens share. */
 
 import type { ComponentChildren } from 'preact';
-import { useLayoutEffect, useRef } from 'preact/hooks';
+import { useContext, useLayoutEffect, useRef } from 'preact/hooks';
 import { asSentence, capitalize } from '../../../lib/text.ts';
 import { type Status } from '../../../presentation/health.ts';
 import { clock } from '../clock.ts';
 import { agoText, linkTo } from '../format.ts';
-import { useTick } from '../hooks.ts';
+import { StaleContext, useTick } from '../hooks.ts';
 
 interface Parent {
   children?: ComponentChildren;
@@ -26,6 +26,14 @@ export function Problem({ text }: { text: string | undefined }) {
       {asSentence(text)}
     </p>
   ) : null;
+}
+
+/**
+ * Shows why a call or a stream has failed. Without a leader all of them fail, and the notice at the
+ * top of the page says why.
+ */
+export function CallError({ text }: { text: string | undefined }) {
+  return useContext(StaleContext) ? null : <Problem text={text} />;
 }
 
 export function Notes({ notes = [] }: { notes: readonly Status[] | undefined }) {

@@ -4,7 +4,7 @@ import { type HistoryRow, listHistoryRows } from '../../../presentation/deploy-t
 import type { Level } from '../../../presentation/health.ts';
 import type { ServiceRow } from '../../../presentation/state.ts';
 import { useAbout, useCall, useTick } from '../hooks.ts';
-import { Problem, Section } from './basics.tsx';
+import { CallError, Section } from './basics.tsx';
 import { Command } from './commands.tsx';
 import { Table } from './table.tsx';
 
@@ -20,7 +20,7 @@ function rateOutcome({ deploy }: HistoryRow): Level {
 export function Deploys({ stack, services }: { stack: string; services: readonly ServiceRow[] }) {
   const { data: deploys = [], error } = useCall('deploys', { stack }, JSON.stringify([services, useTick(refreshMs)]));
   const canChange = useAbout()?.canChange === true;
-  if (deploys.length === 0) return <Problem text={error} />;
+  if (deploys.length === 0) return <CallError text={error} />;
   const rows = listHistoryRows(deploys);
   // The command is shown only for a plain name. The name comes from a label, which may hold
   // anything, and the command is pasted into a shell.

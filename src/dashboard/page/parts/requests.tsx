@@ -6,7 +6,7 @@ import type { ApiLoggedRequest } from '../../../model/messages/routes.ts';
 import type { Level } from '../../../presentation/health.ts';
 import { timeText } from '../format.ts';
 import { useCall, useTick } from '../hooks.ts';
-import { Problem, Section } from './basics.tsx';
+import { CallError, Section } from './basics.tsx';
 import { Table } from './table.tsx';
 
 export function Requests() {
@@ -22,7 +22,7 @@ export function Requests() {
   );
   return (
     <Section title="Recent requests" note={filter}>
-      <Problem text={error} />
+      <CallError text={error} />
       {data && (
         <Table
           label="Recent requests"

@@ -13,7 +13,7 @@ export function Search({ state, onClose }: { state: ClusterState; onClose(): voi
   const results = find(state, useCall('names', {}, 0).data ?? [], text);
   const open = (at: number) => {
     if (results[at] === undefined) return;
-    location.hash = results[at].link;
+    goTo(results[at].link);
     onClose();
   };
   const onKeyDown = (event: KeyboardEvent) => {
@@ -54,6 +54,17 @@ export function Search({ state, onClose }: { state: ClusterState; onClose(): voi
       </div>
     </Dialog>
   );
+}
+
+/**
+ * Opens a result. If its address is open already, the browser does nothing, although the list may
+ * have another filter by now. That filter is then dropped.
+ */
+function goTo(link: string): void {
+  if (location.hash === link) {
+    history.replaceState(null, '');
+    window.dispatchEvent(new PopStateEvent('popstate'));
+  } else location.hash = link;
 }
 
 function find(state: ClusterState, names: Calls['names']['result'], text: string) {

@@ -5,6 +5,7 @@ import { severity } from '../../../presentation/health.ts';
 import { collator } from '../../../presentation/select.ts';
 import type { Cell } from '../../protocol.ts';
 import { linkTo } from '../format.ts';
+import { useFilter } from '../hooks.ts';
 import { Ago, Badge, Empty, Filter, Header, Link, matches } from './basics.tsx';
 
 const pageRows = 100;
@@ -39,12 +40,7 @@ export function List<T extends { readonly id: string }>({
   children,
   ...table
 }: Props<T> & { actions?: ComponentChildren; children?: ComponentChildren }) {
-  // The filter is kept in the browser's history, so that Back returns to it.
-  const [filter, setFilter] = useState((history.state as string | null) ?? table.filter ?? '');
-  const onChange = (text: string): void => {
-    setFilter(text);
-    history.replaceState(text, '');
-  };
+  const [filter, onChange] = useFilter(table.filter);
   return (
     <>
       <Header title={table.label}>

@@ -1,12 +1,12 @@
 /** Routes, volumes, images, networks, secrets and configs. The server makes their cells. */
-import { useState } from 'preact/hooks';
+import { useContext, useRef, useState } from 'preact/hooks';
 import { capitalize } from '../../../lib/text.ts';
 import { sortedByName, summarizeDiskUse } from '../../../presentation/select.ts';
 import type { ClusterState } from '../../../presentation/state.ts';
 import type { Listing, ListKind } from '../../protocol.ts';
-import { useAbout, useCall, useLastEvent, useTick } from '../hooks.ts';
+import { StaleContext, useAbout, useCall, useLastEvent, useTick } from '../hooks.ts';
 import { Action } from '../parts/action.tsx';
-import { Notes, Problem, Site } from '../parts/basics.tsx';
+import { CallError, Notes, Site } from '../parts/basics.tsx';
 import { Restore } from '../parts/commands.tsx';
 import { Requests } from '../parts/requests.tsx';
 import { List } from '../parts/table.tsx';
@@ -25,19 +25,27 @@ interface Props {
 export function ListScreen({ kind, filter, revision, notes, action }: Props) {
   // Volumes and images are read less often, because the nodes walk their disks for them.
   const tick = useTick(kind === 'volumes' || kind === 'images' ? 60_000 : 10_000);
-  const { data, error } = useCall('list', { kind }, `${tick} ${revision}`);
+  const { data: latest, error } = useCall('list', { kind }, `${tick} ${revision} ${useContext(StaleContext)}`);
+  // The last rows stay while no manager answers, as those of services and nodes do.
+  const last = useRef<Listing>(undefined);
+  last.current = latest ?? last.current;
+  const data = last.current;
   const rows = sortedByName(data?.rows ?? []);
   const columns = {
     Name: ({ name }: Row) => ({
       text: name,
-      view: <strong class="whole">{kind === 'routes' ? <Site url={name} /> : name}</strong>,
+      view: (
+        <strong class="whole" tabIndex={-1}>
+          {kind === 'routes' ? <Site url={name} /> : name}
+        </strong>
+      ),
     }),
     ...Object.fromEntries(Object.keys(rows[0]?.cells ?? {}).map((key) => [key, (row: Row) => row.cells[key] ?? ''])),
   };
   const empty = data ? undefined : error ? 'The list could not be read.' : 'Loading…';
   return (
     <List label={capitalize(kind)} rows={rows} columns={columns} filter={filter} action={action} empty={empty}>
-      <Problem text={error} />
+      <CallError text={error} />
       <Notes notes={[...(notes ?? []), ...(data?.notes ?? [])]} />
     </List>
   );
@@ -63,8 +71,8 @@ export function VolumesScreen({ state, filter }: { state: ClusterState; filter: 
   const action = ({ name, cells, canMove, canRestore }: Row) => {
     if (canRestore) return <Restore volume={name} />;
     const choices = nodes.flatMap((node) => (node.name === cells['Node'] ? [] : node.name));
-    if (!canMove || choices[0] === undefined) return null;
-    const field = { label: 'To node', value: choices[0], choices };
+    if (!canMove || choices.length === 0) return null;
+    const field = { label: 'To node', value: '', choices };
     return <Action kind="move" target={{ id: name, name }} field={field} onDone={() => setAsked(asked + 1)} />;
   };
   return (

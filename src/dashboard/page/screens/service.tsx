@@ -10,7 +10,7 @@ import { clock } from '../clock.ts';
 import { linkTo } from '../format.ts';
 import { useAbout, useCall, useUsage } from '../hooks.ts';
 import { Action } from '../parts/action.tsx';
-import { Ago, Facts, Header, Problem, pickTab, Section, Site, Tabs } from '../parts/basics.tsx';
+import { Ago, CallError, Facts, Header, pickTab, Section, Site, Tabs } from '../parts/basics.tsx';
 import { Definition, Revisions, Runs } from '../parts/definition.tsx';
 import { Events } from '../parts/events.tsx';
 import { Logs } from '../parts/logs.tsx';
@@ -65,7 +65,7 @@ export function ServiceScreen({ state, service, tab: asked }: Props & { tab: str
         }}
       />
       <Tabs base={linkTo('service', id)} others={tabs} current={tab} />
-      <Problem text={state.error === '' ? error : ''} />
+      <CallError text={error} />
       {tab === '' && <Summary state={state} service={service} tasks={tasks} data={data} />}
       {['definition', 'revisions'].includes(tab) && <ValuesButton values={values} onChange={setValues} />}
       {tab === 'definition' && data && <Definition definition={data.definition} />}

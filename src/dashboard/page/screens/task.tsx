@@ -5,7 +5,7 @@ import type { ClusterState, TaskRow } from '../../../presentation/state.ts';
 import type { TaskDetails } from '../../protocol.ts';
 import { linkTo } from '../format.ts';
 import { useAbout, useCall, useUsage } from '../hooks.ts';
-import { Ago, Facts, Header, Link, Problem, pickTab, Section, Tabs } from '../parts/basics.tsx';
+import { Ago, CallError, Facts, Header, Link, pickTab, Section, Tabs } from '../parts/basics.tsx';
 import { Events } from '../parts/events.tsx';
 import { Logs } from '../parts/logs.tsx';
 import { Shell } from '../parts/shell.tsx';
@@ -41,7 +41,7 @@ export function TaskScreen({ state, task, tab: asked }: Props & { tab: string })
         }}
       />
       <Tabs base={linkTo('task', task.id)} others={tabs} current={tab} />
-      <Problem text={state.error === '' ? error : ''} />
+      <CallError text={error} />
       {tab === '' && <Summary state={state} task={task} details={data} />}
       {tab === 'logs' && <Logs state={state} selection={{ task: task.id }} />}
       {/* The shell is only hidden, so that a look at the logs does not end it. */}
