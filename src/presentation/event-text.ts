@@ -1,5 +1,6 @@
 /** Says in a few words what an event means. Pure. */
 
+import { listed } from '../lib/listed.ts';
 import { capitalize } from '../lib/text.ts';
 import type { ApiEvent } from '../model/messages/api-types.ts';
 import { hideArgumentsInLine } from '../model/values/arguments.ts';
@@ -99,5 +100,12 @@ function changes(attributes: Attributes) {
   const changed = ['image', 'replicas', 'state', 'availability', 'role', 'labels'].filter(
     (key) => `${key}.new` in attributes,
   );
-  return [...changed.map((key) => `${key} ${value(`${key}.old`)} → ${value(`${key}.new`)}`), message];
+  const settings = attributes['changed']?.split(',') ?? [];
+  const others = settings.filter((name) => name !== 'restart');
+  return [
+    ...changed.map((key) => `${key} ${value(`${key}.old`)} → ${value(`${key}.new`)}`),
+    others.length > 0 && `changed ${listed(others)}`,
+    settings.includes('restart') && 'restarted',
+    message,
+  ];
 }

@@ -744,6 +744,20 @@ describe('the preview of a node', () => {
     expect(world.commits).toBe(commits);
   });
 
+  test('of a dead node offers its start first, and moves no task that is replaced', async () => {
+    const world = await running({}, []);
+    await world.service('web', 2);
+    await keeps(world, 'n1');
+    await world.node('n2');
+    await world.node('n1', { state: 'down' });
+    expect(await preview(world, { Availability: 'drain' })).toEqual({
+      Effects: ['The node accepts no tasks until you activate it.'],
+      Warnings: [
+        expect.stringMatching(/^db.1 waits for this node, .*"data"; to keep all data, start node n1; .*empty/),
+      ],
+    });
+  });
+
   test('names the data that a pause, a label or a removal concerns', async () => {
     const world = await running({ TaskTemplate: db('data', { Placement: { Constraints: ['node.labels.a!=b'] } }) });
     await keeps(world, 'n1');
