@@ -169,7 +169,7 @@ async function serviceAction(client: Client, request: Request): Promise<Action> 
 
 /** Rewords a warning of the CLI for the page, which has no flags and marks warnings by colour. */
 function rewordForPage(warning: string): string {
-  const command = 'run "tscluster service update --with-registry-auth --image …" in your terminal';
+  const command = 'run "tscluster service update --with-registry-auth --image IMAGE SERVICE" in your terminal';
   return asSentence(warning.replace(/^WARNING: /, '').trim()).replace('add --with-registry-auth', command);
 }
 

@@ -35,11 +35,11 @@ export class FakeRegistry {
     this.#server = createServer((request, response) => this.#answer(request, response));
   }
 
-  async start(): Promise<this> {
-    this.#server.listen(0, '127.0.0.1');
+  async start(host = '127.0.0.1'): Promise<this> {
+    this.#server.listen(0, host);
     await once(this.#server, 'listening');
     const address = this.#server.address();
-    this.address = typeof address === 'object' && address !== null ? `127.0.0.1:${address.port}` : '';
+    this.address = typeof address === 'object' && address !== null ? `${host}:${address.port}` : '';
     return this;
   }
 

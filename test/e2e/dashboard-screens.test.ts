@@ -5,9 +5,19 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { busyboxImage, pushImage } from '../fixtures/images.ts';
 import { startPebble } from '../support/pebble.ts';
 import { envText, password, pushTo } from './backup-site.ts';
-import { click, hasBrowser, launchBrowser, newPage, region, screenshot, sees, startDashboard } from './browser.ts';
+import {
+  click,
+  hasBrowser,
+  launchBrowser,
+  newPage,
+  region,
+  screenshot,
+  sees,
+  startDashboard,
+  visit,
+} from './browser.ts';
 import { beCalm, beQuick, formCluster, postponeBackups } from './cluster.ts';
-import { type Host, Hosts, projectDir, tscluster } from './hosts.ts';
+import { type Host, Hosts, projectDir, tscluster, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 describe.skipIf(!hasBrowser())('the dashboard on real hosts', () => {
@@ -87,6 +97,43 @@ describe.skipIf(!hasBrowser())('the dashboard on real hosts', () => {
     expect(await page.locator('.notice').allInnerTexts()).toEqual([]);
   });
 
+  test('routes show a rate, users, an error page, redirects and the record of a wildcard', async () => {
+    await manager.ok(['secret', 'create', 'staff', '-'], 'ann:hunter2\nbob:swordfish\n');
+    await manager.ok(['config', 'create', 'sorry', '-'], '<h1>Back soon</h1>');
+    const routes = [
+      'admin.test:80,tls=off,auth=staff,rate=1/m,error_page=sorry',
+      'host=admin.test,path=/docs,tls=off,redirect=https://docs.example.com/shop/manual?from=admin',
+      'host=late.test,redirect=new.test',
+      'new.test:80',
+      '*.shop.test:80',
+    ];
+    await ok('service update -d web', ...routes.flatMap((route) => ['--route-add', route]));
+    const curl = ['-s', '--noproxy', '*', '-u', 'bob:swordfish', '-H', 'Host: admin.test', '-w', '%{http_code}'];
+    const ask = async () => (await manager.run('curl', [...curl, `http://${manager.address}/`])).stdout;
+    await until('the rate is exceeded', async () => (await ask()).endsWith('429') || undefined);
+    await row(/^http:..admin.test web auth, 1.m :80 /).waitFor();
+    await row(/^http:..admin.test.docs web open https:..docs.example.com.shop.manual/).waitFor();
+    await sees(page.locator('.notice'), /_acme-challenge.shop.test/);
+    await row(/^https:..late.test web .*new.test \(waits\)/).waitFor();
+    await row(/^GET admin.test. 200 web.1 .*\(bob\)/).waitFor();
+    await row(/^GET admin.test. 429 the proxy/)
+      .first()
+      .waitFor();
+    await page.setViewportSize({ width: 1280, height: 1400 });
+    await expectToFit('real-routes');
+    await page.setViewportSize({ width: 1280, height: 720 });
+    await open('Configs');
+    await sees(row('sorry'), 'web');
+    await visit(page, 'web');
+    await click(page, 'link', 'Definition');
+    await sees(region(page, 'Routes and ports'), 'rate=1/m,error_page=sorry');
+    await screenshot(page, 'real-definition');
+    await ok(
+      'service update -d web',
+      ...['new.test', 'late.test', '*.shop.test'].flatMap((host) => ['--route-rm', host]),
+    );
+  });
+
   test('the screen of backups follows their set-up and a first run', async () => {
     await open('Backups');
     await sees(page, 'This cluster makes no backups');
@@ -118,5 +165,9 @@ describe.skipIf(!hasBrowser())('the dashboard on real hosts', () => {
     await open('Overview');
     await sees(page.locator('.troubles details'), 'To keep all data');
     await screenshot(page, 'real-dead-host');
+    await visit(page, 'n2');
+    await click(page, 'button', 'Drain');
+    await sees(page.getByRole('dialog'), /^ledger.1 waits for this node.*"books"; to keep all data, start node n2/);
+    await screenshot(page, 'real-dead-drain');
   });
 });

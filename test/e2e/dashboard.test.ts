@@ -1,8 +1,11 @@
-/** The dashboard's shell, logs, usage, images, backups and read-only access on a real host. */
+/** The dashboard's shell, logs, usage, images, backups, a registry and accesses on a real host. */
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
+import { FakeRegistry } from '../contract/fake-registry.ts';
+import { buildImage, busyboxFiles } from '../fixtures/images.ts';
 import { envText, password } from './backup-site.ts';
 import {
   click,
@@ -25,6 +28,21 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
   let browser: Browser;
   let page: Page;
   let dashboard: Awaited<ReturnType<typeof startDashboard>>;
+  const registry = new FakeRegistry({ credentials: 'ann:hunter2' });
+  const runClient = async (line: string) => {
+    const env = { TSCLUSTER_HOST: `unix://${hosts.host(1).socket}`, DOCKER_CONFIG: hosts.dir };
+    expect(await runCommand(line.split(' '), { env, cwd: hosts.dir })).toMatchObject({ code: 0 });
+  };
+  /** Opens a dashboard with the certificate of a new access. */
+  const openAs = async (name: string, flags = '') => {
+    await runClient(`access create ${flags}${name}`);
+    const { child, link } = await startDashboard(hosts.host(1).socket, ['--context', join(hosts.dir, `${name}.tar`)]);
+    const opened = await newPage(browser, errors);
+    onTestFinished(() => opened.close().finally(() => void child.kill()));
+    await opened.goto(link);
+    await sees(opened, 'Live');
+    return opened;
+  };
   const terminal = () => page.locator('.xterm-rows');
   const run = (line: string) => page.keyboard.type(`${line}\n`);
   const connect = async () => {
@@ -37,7 +55,8 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     hosts = await Hosts.up({ prefix: 'tsui', network: '10.99.171', count: 1 });
     const host = hosts.host(1);
     await serveLocalImages(hosts);
-    await host.start(['--api-addr', '0.0.0.0:2376']);
+    await registry.start(hosts.outside);
+    await host.start(['--api-addr', '0.0.0.0:2376', '--insecure-registry', registry.address]);
     await formCluster(hosts, 1);
     await host.ok(beCalm);
     await host.ok(['service', 'create', '-d', '--name', 'web', '--route', 'web.test:80,tls=off', 'nginx']);
@@ -52,6 +71,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
   afterAll(async () => {
     dashboard?.child.kill();
     await browser?.close();
+    if (registry.address !== '') await registry.stop();
     await hosts?.down();
   });
 
@@ -131,20 +151,54 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await sees(region(page, 'Settings'), '3d');
   });
 
+  test('"Update image" pins a private image with the stored login, and names its author', async () => {
+    const host = hosts.host(1);
+    const publish = (tag: string) =>
+      registry.add(
+        'app',
+        tag,
+        buildImage({ files: busyboxFiles(), config: { Env: [`RELEASE=${tag}`], Cmd: ['/bin/sleep', '1d'] } }),
+      );
+    const [, digest] = ['1', '2'].map(publish);
+    const auths = { [registry.address]: { auth: btoa('ann:hunter2') } };
+    await writeFile(join(hosts.dir, 'config.json'), JSON.stringify({ auths }));
+    const flags = '--with-registry-auth --env TOKEN=hunter2 --stop-signal KILL --update-monitor 1ms';
+    await runClient(`service create -q --name app ${flags} ${registry.address}/app:1`);
+    const ann = await openAs('ann');
+    const dialog = ann.getByRole('dialog');
+    await visit(ann, 'app');
+    await click(ann, 'button', 'Update image');
+    await dialog.getByLabel('Image').fill(`${registry.address}/app:3`);
+    await sees(dialog.locator('.warning'), /^Cannot look up .*app:3/);
+    await screenshot(ann, 'unknown-image');
+    await dialog.getByLabel('Image').fill(`${registry.address}/app:2`);
+    await sees(dialog, `app:2@${digest.slice(0, 19)}`);
+    await screenshot(ann, 'pinned-image');
+    await click(dialog, 'button', 'Update');
+    await until('the new release runs', async () => {
+      return (await host.cli(['exec', 'app.1', '/bin/sh', '-c', 'test $RELEASE = 2'])).code === 0 || undefined;
+    });
+    await click(ann, 'link', 'Revisions');
+    await sees(ann.getByRole('row', { name: '2 (current)' }), 'access:ann');
+    await screenshot(ann, 'author');
+    await click(ann.locator('.sidebar'), 'link', 'Activity');
+    await ann.getByLabel('Filter events').fill('access:ann');
+    await sees(ann.getByRole('listitem'), /^Image .*app:1.* → .*app:2/);
+  });
+
   test('read-only access sees the screens, and is offered no action and no shell', async () => {
-    const { socket } = hosts.host(1);
-    const world = { env: { TSCLUSTER_HOST: `unix://${socket}` }, cwd: hosts.dir };
-    expect(await runCommand(['access', 'create', '--read-only', 'wall'], world)).toMatchObject({ code: 0 });
-    const limited = await startDashboard(socket, ['--context', join(hosts.dir, 'wall.tar')]);
-    onTestFinished(() => void limited.child.kill());
-    const wall = await newPage(browser, errors);
-    await wall.goto(limited.link);
+    const wall = await openAs('wall', '--read-only ');
     await sees(wall, 'read-only');
     const offers = wall.locator('[aria-haspopup], [role="alert"]').or(wall.getByText(/^(Shell|Check again|Connect)$/));
     for (const [link, text] of [
       ['Overview', 'Fullest disk'],
       ['Nodes', 'Manager, leader'],
       ['Networks', 'overlay'],
+      ['Routes', 'web.test'],
+      ['Volumes', 'No volumes'],
+      ['Images', 'nginx'],
+      ['Secrets', 'offsite'],
+      ['Activity', 'Ran a command'],
       ['Backups', 'cannot open the repository'],
       ['Services', 'nginx'],
       ['web', 'web.1'],
@@ -154,7 +208,16 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
       await sees(wall, text);
       expect(await offers.allInnerTexts(), link).toEqual([]);
     }
-    await wall.close();
+    await visit(wall, 'app');
+    await click(wall, 'link', 'Definition');
+    await click(wall, 'button', 'Show values');
+    await sees(region(wall, 'Container'), 'app:2');
+    await click(wall, 'link', 'Revisions');
+    await sees(wall.getByRole('row', { name: '2 (current)' }), 'access:ann');
+    await screenshot(wall, 'read-only');
+    expect(await offers.allInnerTexts()).toEqual([]);
+    await click(wall, 'link', 'Definition');
+    await sees(region(wall, 'Environment'), '(hidden)');
   });
 
   test('a service with a terminal has logs, too', async () => {

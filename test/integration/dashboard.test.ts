@@ -276,6 +276,13 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await page.getByRole('option', { name: 'shop_data volume' }).waitFor();
     await page.getByRole('option', { name: 'shop_default network' }).click();
     await expect.poll(names).toEqual(['shop_default']);
+    await page.getByLabel('Filter networks').fill('ingress');
+    await click(page, 'button', 'Search');
+    await page.getByRole('combobox').fill('shop_default');
+    await page.getByRole('option', { name: 'shop_default network' }).click();
+    await expect.poll(names).toEqual(['shop_default']);
+    await page.getByRole('main').press('j');
+    expect(await page.locator(':focus').innerText()).toBe('shop_default');
   });
 
   test('a task has its timeline, and a command that is not there says so', async () => {
@@ -331,6 +338,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await ok('service create --name ledger --update-monitor 1ms --constraint node.hostname==n4 nginx');
     await click(dialog(), 'button', 'Drain');
     for (const text of ['has changed since the preview', 'ledger']) await sees(dialog(), text);
+    expect(await page.locator(':focus').innerText()).toBe('Cancel');
     await confirm('Drain');
     await sees(region(page, 'Drain'), 'Its replacement is pending: waiting for node n4');
     await sees(region(page, 'Problems'), 'shop_db.1 is waiting for node n4');
@@ -362,6 +370,11 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
         .count(),
     ).toBe(0);
     await screenshot(page, 'activity');
+    await page.getByLabel('Filter events').fill('restarted');
+    await click(page.getByRole('main'), 'link', 'shop_db');
+    await sees(page.getByRole('heading'), 'shop_db');
+    await page.goBack();
+    expect(await page.getByLabel('Filter events').inputValue()).toBe('restarted');
   });
 
   test('trouble heads the overview with reason, remedy and link, and heads the list of services', async () => {
@@ -450,6 +463,8 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
   test('a volume moves, unless its service may not follow', async () => {
     await click(page, 'link', 'Volumes');
     await click(row('shop_data'), 'button', 'Move');
+    await sees(dialog(), 'That depends on your choice.');
+    await dialog().getByLabel('To node').selectOption('n1');
     await sees(dialog(), 'constraints not satisfied on node n1');
     await ok('service update -q --constraint-rm node.hostname==n4 --update-monitor 1ms shop_db');
     await dialog().getByLabel('To node').selectOption('n2');
@@ -462,6 +477,8 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
 
   test('the list of volumes follows the command line, and a pruned volume is an event', async () => {
     await expect.poll(async () => (await client.volumes.moves()).at(-1)?.Phase).toBe('done');
+    const ofNodes = await ok('events --since 1h --until 0s --filter type=node --filter event=update');
+    expect(ofNodes, 'a move is no update of its nodes').not.toMatch(/\(by=socket[^,]*, name=n2\)/);
     await ok('volume create spare');
     await row('spare').waitFor();
     await ok('volume prune -a -f');
@@ -479,6 +496,8 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await expect.poll(async () => (await client.services.history('mailer'))[0]?.Outcome).toBe('applied');
     await ok('service update -d --env-add GREETING=howdy mailer');
     await ok('service update -d --reserve-cpu 0.1 --autoscale min=1,max=2,cpu=70 mailer');
+    await click(page.locator('.tabs'), 'link', 'Activity');
+    await sees(page, /^Changed environment/);
     await click(page, 'link', 'Definition');
     await sees(region(page, 'Scale and schedule'), 'min=1,max=2,cpu=70');
     await sees(region(page, 'Environment'), '(hidden)');
@@ -612,14 +631,39 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(375);
   });
 
+  test('the filter of Activity finds an event behind the newest 500', async () => {
+    await host.ok(['config', 'create', 'noise', '-'], 'x');
+    await ok('config rm noise');
+    for (let at = 0; at < 500; at += 50)
+      await Promise.all(
+        Array.from({ length: 50 }, (_, more) => client.configs.create({ Name: `c${at + more}`, Data: 'eA==' })),
+      );
+    await click(page.locator('.sidebar'), 'link', 'Activity');
+    await sees(page, 'c499');
+    expect(await page.getByText('noise').count()).toBe(0);
+    await page.getByLabel('Filter events').fill('nois');
+    await expect.poll(() => page.locator('.events .badge').allInnerTexts()).toEqual(['Removed', 'Created']);
+    await client.configs.create({ Name: 'noise', Data: 'eA==' });
+    await expect.poll(() => page.locator('.events .badge').allInnerTexts()).toEqual(['Created', 'Removed', 'Created']);
+  });
+
   test('no value of a variable, secret or config has reached the browser unasked', async () => {
     const all = received.join();
     expect([all.includes('nginx:1.27'), /hunter2|aHVudGVyMg/.test(all)]).toEqual([true, false]);
   });
 
   test('it says when its manager is away, recovers, and ends with Ctrl-C', async () => {
+    await click(page, 'link', 'Volumes');
+    await row('shop_data').waitFor();
+    const refusal = page.waitForResponse((response) => response.url().includes('/api/list') && !response.ok());
     await host.ok(['dev', 'stop', 'n1']);
     await sees(page, 'This page is not up to date.');
+    await refusal;
+    await page.setViewportSize({ width: 375, height: 300 });
+    await page.evaluate('scrollTo(0, document.body.scrollHeight)');
+    expect((await page.getByRole('alert').boundingBox()).y, 'the only alert stays in view').toBeGreaterThanOrEqual(0);
+    expect(await row('shop_data').count()).toBe(1);
+    await screenshot(page, 'phone-outage');
     await host.ok(['dev', 'start', 'n1']);
     await page.getByText('This page is not up to date.').waitFor({ state: 'detached' });
     dashboard.child.kill('SIGINT');

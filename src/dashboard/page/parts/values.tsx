@@ -4,7 +4,7 @@ import type { Values } from '../../protocol.ts';
 export function ValuesButton({ values, onChange }: { values: Values; onChange(values: Values): void }) {
   const isShown = values === 'shown';
   return (
-    <p>
+    <p class="toolbar">
       <button type="button" onClick={() => onChange(isShown ? 'hidden' : 'shown')}>
         {isShown ? 'Hide values' : 'Show values'}
       </button>
