@@ -61,8 +61,8 @@ function withContainer(event: ClusterEvent, view: Pick<ClusterView, 'get'>): Clu
 }
 
 /**
- * Removes command lines and the names of accesses from an event. Read-only access does not see them
- * on other routes either.
+ * Removes command lines and the names of accesses from an event. A command line may hold a
+ * password, and read-only access may not list accesses.
  */
 function redacted(event: ClusterEvent): ClusterEvent {
   const isAccess = event.attributes['by']?.startsWith('access:') === true;

@@ -6,7 +6,7 @@ import type { Calls, LogLine, Selection } from '../../protocol.ts';
 import { clock } from '../clock.ts';
 import { formatMoment, timeText } from '../format.ts';
 import { useCall, useFeed } from '../hooks.ts';
-import { Filter, matches, Problem } from './basics.tsx';
+import { CallError, Filter, matches, Problem } from './basics.tsx';
 
 interface Props {
   state: ClusterState;
@@ -76,7 +76,7 @@ function LiveLogs({ state, selection, filter, onFilter, onSearch }: LiveProps) {
       <button type="button" onClick={onSearch}>
         Search earlier lines
       </button>
-      <Problem text={error} />
+      <CallError text={error} />
       <div
         class="logs"
         ref={box}
