@@ -132,7 +132,9 @@ test("somebody else's later deploy stays", async () => {
 
 test('a service with data stays and is named', async () => {
   const { shell, fail, images } = await withShop({ web: {}, api: {}, files: { volumes: ['data:/files'] } });
-  expect(await fail({ web: 'v2', api: 'bad', files: 'v2' })).toContain('Not undone: shop_files has a writable volume');
+  const said = await fail({ web: 'v2', api: 'bad', files: 'v2' });
+  expect(said).toContain('Not undone: shop_files has a writable volume');
+  expect(said.split('\n').at(-2)).toBe(`shop_files is still on the failed release. To undo that too, run ${command}`);
   expect(images()).toBe('v1 v1 v2');
   await shell.ok('stack rollback shop');
   expect(images()).toBe('v1 v1 v1');

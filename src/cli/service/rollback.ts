@@ -8,7 +8,7 @@ import type { Context } from '../context.ts';
 import { addShowValuesOption, uint } from '../options.ts';
 import { printWarnings } from '../output/warnings.ts';
 import { warnAfterRollback } from '../route/announce.ts';
-import { printServiceMigrations } from '../stack/rollback/not-undone.ts';
+import { printLeftVolumes, printServiceMigrations } from '../stack/rollback/not-undone.ts';
 import { printChanges } from './forecast.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from './wait/progress.ts';
 
@@ -56,6 +56,7 @@ async function sayWhereTo(ctx: Context, before: ApiService, options: RollbackOpt
   if (to !== undefined || findPrevious(earlier, before)?.SkipsTo === undefined)
     ctx.stderr.write(`${Spec.Name} returns to ${number === undefined ? 'its previous spec' : where}\n`);
   await printChanges(ctx, ctx.stderr, [earlier[0].Spec, now.Spec], options);
+  printLeftVolumes(ctx, before, now.Spec);
 }
 
 async function ask(ctx: Context, name: string, to: number | undefined) {

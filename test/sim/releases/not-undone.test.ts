@@ -278,3 +278,42 @@ test.each([
   expect(completions).not.toContain('once:2');
   expect(rig.listRunning('web')).toEqual(['web:1']);
 });
+
+test('a deploy says of an unchanged migration that it has not run', async () => {
+  const rig = await Rig.open({ migrate: describeMigration(), web: web() });
+  expect((await rig.deploy({ migrate: 'once:2' })).text).toContain('shop_migrate: job complete');
+  const { text, started } = await rig.deploy({ web: 'web:2' });
+  expect(started).toEqual(['web:2']);
+  expect(text.match(/^shop_migrate: .*/gm)).toEqual(['shop_migrate: not run: it has completed before']);
+});
+
+describe.each(['stack rollback shop', 'service rollback shop_web'])('%s', (rollback) => {
+  test('says that an address becomes public when its last protection goes', async () => {
+    const route = { host: 'shop.test', port: 80, tls: 'internal' };
+    const office = { ...route, allow: ['10.0.0.0/8'] };
+    const rig = await Rig.open({ web: describeServer('web:1', { 'x-routes': [route] }) });
+    for (const [before, after, opened] of [
+      [route, office, ['shop.test']],
+      [office, { ...route, allow: ['10.1.0.0/16'] }, []],
+    ]) {
+      for (const one of [before, after]) {
+        rig.services.web['x-routes'] = [one];
+        expect((await rig.deploy()).code).toBe(0);
+      }
+      const { code, text } = await rig.run(rollback);
+      expect([code, text.match(/\S+(?= becomes public)/g) ?? []], text).toEqual([0, opened]);
+    }
+  });
+
+  test('names the volume that it leaves, which then pins no task', async () => {
+    const services = { web: describeServer('web:1', { volumes: ['old:/files', 'same:/more'] }) };
+    const rig = await Rig.open(services, 0, 1, { volumes: { old: {}, fresh: {}, same: {} } });
+    services.web.volumes[0] = 'fresh:/files';
+    expect((await rig.deploy({}, '--leave-volume shop_old')).code).toBe(0);
+    const { text } = await rig.run(rollback);
+    expect(text.match(/^Not undone: .*/gm), text).toEqual([expect.stringContaining('volume shop_fresh stays there')]);
+    expect(await rig.read('volume ls --format {{.Name}}:{{.HomeOf}}')).toBe(
+      'shop_fresh:its next user\nshop_old:shop_web.1\nshop_same:shop_web.1\n',
+    );
+  });
+});

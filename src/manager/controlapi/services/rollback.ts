@@ -8,6 +8,7 @@ import type { ControlRequest } from '../../../model/messages/control.ts';
 import type { Service } from '../../../model/objects.ts';
 import { findHistory, findPoint } from '../../../model/releases/deploys.ts';
 import { currentRevision, modeBefore, revisionsOf, withPresentNetworks } from '../../../model/releases/revisions.ts';
+import { describeOpenedRoutes } from '../../../model/releases/rollback.ts';
 import {
   describeSkip,
   isPaused,
@@ -131,7 +132,8 @@ function rollBack(
     // them, also for services that it leaves alone.
     for (const text of [!isOfStack && describeLaterFiles(way), describeFailed(way)])
       if (text) own.push(`${spec.Name} ${text}`);
-    if (!isOfStack) own.push(...warnOfExposures(store.view, tx, service.id));
+    if (!isOfStack)
+      own.push(...describeOpenedRoutes([service.spec], [spec]), ...warnOfExposures(store.view, tx, service.id));
     return {
       warnings: [
         ...dropped,
