@@ -57,6 +57,20 @@ test('a rename back to the name of an earlier record is judged as a rename', asy
   await app.expectRefused('app_d', { 'renamed back': { b: plain('e:/d') } });
 });
 
+test('a rename back is judged as a rename, although the two names had run side by side', async () => {
+  const app = await makeApp();
+  await app.deploy({ a: plain('d:/d') });
+  await app.deploy({ b: plain('e:/d') });
+  await app.write('text', '/d', app.tasks('app_b')[0]);
+  await app.scene.sh('service rm app_a', remove);
+  await app.expectRefused('app_e', { 'renamed back': { a: plain('d:/d') } });
+  await app.expectPassing({
+    same: { b: plain('e:/d') },
+    'with the files': plain('e:/d'),
+    both: { a: plain('d:/d'), b: plain('e:/d') },
+  });
+});
+
 test('the same file passes, whatever was left or pruned before stack rm', async () => {
   const app = await makeApp();
   const tmpfs = plain({ type: 'tmpfs', target: '/d' });

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { makeSmallWorld, playAlone } from './operator/data/alone.ts';
 import { play } from './seeds.ts';
 
-const aloneSeeds = [3, 8, 9, 17, 4383];
+const aloneSeeds = [3, 8, 9, 17, 4383, 10_000_148];
 const faultySeeds = [300, 301];
 
 test.each(aloneSeeds)("no change of a service's mounts loses its files (seed %i)", async (seed) => {

@@ -11,6 +11,8 @@ export interface RemovedService {
   readonly spec: ServiceSpec;
   /** Where a known database wrote. The settings that said so may be secret. */
   readonly folder?: string;
+  /** The service's field of this name. */
+  readonly succeeds?: readonly string[];
   /** Ms since the epoch. */
   readonly createdAt: number;
   readonly removedAt: number;

@@ -60,7 +60,7 @@ export function listLeftByRename(view: ClusterView, spec: ServiceSpec, gone: rea
  * Lists the removed services of the stack that the new one may be under another name. If `stack rm`
  * has removed `web` and `worker`, and only `web` comes back, it is no renamed `worker`: the two
  * have run side by side. So for a service with a record of its own, only those count that were
- * created after its removal.
+ * created after its removal, or that took its place while it still ran.
  */
 export function listRecordedServices(
   view: ClusterView,
@@ -69,7 +69,8 @@ export function listRecordedServices(
 ): readonly Former[] {
   const goneSince = findOwnRecord(records, spec)?.removedAt ?? Number.NEGATIVE_INFINITY;
   return listOfStack(records, spec)
-    .filter((one) => one.createdAt > goneSince && view.serviceByName(one.spec.Name) === undefined)
+    .filter((one) => one.createdAt > goneSince || one.succeeds?.includes(spec.Name))
+    .filter((one) => view.serviceByName(one.spec.Name) === undefined)
     .map((one) => recall(one, listInheritedVolumes(view, one.spec)));
 }
 

@@ -29,7 +29,7 @@ export function describeRemoved(view: ClusterView, service: Service, removedAt: 
   const { folder } = readLayout(view, service, service.keptVolumes?.[0]?.slot ?? 1);
   return {
     spec: { Name: spec.Name, Labels, Mode: spec.Mode, TaskTemplate: { ContainerSpec } },
-    ...defined({ folder }),
+    ...defined({ folder, succeeds: service.succeeds }),
     createdAt: service.meta.createdAt,
     removedAt,
   };
