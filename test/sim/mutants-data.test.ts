@@ -12,6 +12,7 @@ import * as removal from '../../src/manager/writes/volume-removal.ts';
 import * as update from '../../src/model/releases/update.ts';
 import type { Mount } from '../../src/model/spec.ts';
 import * as problems from '../../src/problems/services.ts';
+import * as failedDeploy from '../../src/stack/deploy/failed-deploy.ts';
 import { isOnNode } from '../../src/tasks/task.ts';
 import * as claims from '../../src/volumes/claims.ts';
 import * as home from '../../src/volumes/home.ts';
@@ -29,6 +30,7 @@ import { HostCommands } from './operator/hosts.ts';
 import { Overlaps } from './operator/overlaps.ts';
 import { Remedies } from './operator/remedies.ts';
 import { ServiceCommands } from './operator/services.ts';
+import { StackCommands } from './operator/stacks.ts';
 import { Terminal } from './operator/terminal.ts';
 import { specOf } from './run.ts';
 import type { PoorAdvice } from './violations.ts';
@@ -361,6 +363,18 @@ const mutants: readonly Mutant[] = [
     },
     mutate: () => advise('to use the old copy on node a1, delete worker/volumes/data/mark.json'),
     complaint: /^loses: .* although a2 has a later one/,
+  },
+  {
+    name: 'a failed deploy that takes the container of a volume back',
+    mutate() {
+      vi.spyOn(failedDeploy, 'listChangedStores').mockReturnValue([]);
+      vi.spyOn(failedDeploy, 'findStaying').mockReturnValue(new Map());
+    },
+    async scenario(run) {
+      run.world.run(new StackCommands(run.terminal).deployWithRollback(run.view.serviceByName('db')));
+      await run.world.pass(10_000);
+    },
+    complaint: /takes back db, which writes to a volume/,
   },
 ];
 

@@ -5,7 +5,8 @@ import { firstSeeds, play, type Result } from './seeds.ts';
 
 const withRarePairs = [46, 71, 90, 195, 820_866];
 const withFolders = [231, 236];
-const seeds = [...new Set([...firstSeeds(15, true), ...withRarePairs, ...withFolders])];
+const withOwnRollbacks = [10_000_056, 10_000_176];
+const seeds = [...new Set([...firstSeeds(15, true), ...withRarePairs, ...withFolders, ...withOwnRollbacks])];
 const results = new Map<number, Promise<Result>>();
 
 function resultOf(seed: number): Promise<Result> {

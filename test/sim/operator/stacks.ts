@@ -2,6 +2,7 @@
  * The operator's `stack deploy --rollback-on-failure`. The command line needs real sockets, which
  * no seed repeats. So this makes its writes, and asks its rules what returns.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { sleep } from '../../../src/lib/clock.ts';
 import type { Service } from '../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
@@ -72,7 +73,13 @@ export class StackCommands {
       services.map(({ spec }) => spec),
     );
     for (const { id, meta, spec, deployed } of services.filter((one) => !staying.has(one.spec.Name))) {
-      if (spec.TaskTemplate.ContainerSpec.Mounts?.some(({ Source, ReadOnly }) => Source && !ReadOnly))
+      const { ContainerSpec: container } = spec.TaskTemplate;
+      const target = changes.find(({ name }) => name === spec.Name).before.TaskTemplate.ContainerSpec;
+      // After its own `failure_action: rollback`, the service has that container already.
+      if (
+        container.Mounts?.some(({ Source, ReadOnly }) => Source && !ReadOnly) &&
+        !isDeepStrictEqual(container, target)
+      )
         this.#terminal.world.fail(`a failed deploy takes back ${spec.Name}, which writes to a volume`);
       const request = { id, version: meta.version, to: deployed?.Before?.Revision ?? 0, deploy: this.#deploys };
       await this.#terminal.call(`take the deploy of ${spec.Name} back`, 'service.rollback', request);
