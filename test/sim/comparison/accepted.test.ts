@@ -59,6 +59,36 @@ describe('a failed release stays out', () => {
   });
 });
 
+describe('a new service does not start', () => {
+  const adding = (code: number) => ({ ...deploy('web:2', code), file: { added: { image: 'added:2' } } });
+  const unstarted = { serving: { added: 'down' } };
+  const [failed, mended] = [{ commands: [adding(1)] }, { ...unstarted, schema: 2 }];
+  const find = (now: object[], image = 'added:2') =>
+    findKinds(
+      'down',
+      'added',
+      now.map(() => ({ serving: { added: `${image} first` } })),
+      now,
+    );
+
+  test('covers a migration that has passed after its deploy had failed', () => {
+    expect(find([failed, mended])).toEqual(['a new service of a failed release does not start']);
+  });
+
+  test.each([
+    ['a deploy that has exited with 0', [{ commands: [adding(0)] }, mended]],
+    ['a later deploy that has worked', [failed, { ...mended, commands: [adding(0)] }]],
+    ['a deploy whose migration had passed', [{ ...failed, schema: 2 }, mended]],
+    ['a service that has started', [failed, { ...mended, events: [{ key: 'added', image: 'added:2' }] }]],
+  ])('does not cover %s', (_, now) => {
+    expect(find(now)).toEqual([]);
+  });
+
+  test('does not cover other code on the base', () => {
+    expect(find([failed, mended], 'added:3')).toEqual([]);
+  });
+});
+
 describe('an address stays', () => {
   const find = (now: object) => findKinds('otherwise', 'route', [routedTo('worker')], [now]);
 

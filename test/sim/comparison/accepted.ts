@@ -30,6 +30,12 @@ export const acceptedKinds: readonly AcceptedKind[] = [
     covers: cases.staysOut,
   },
   {
+    name: 'a new service of a failed release does not start',
+    reason: 'It has never served, and its code is that of the release which stays out.',
+    changelog: 'passes after its deploy has failed ships nothing',
+    covers: cases.staysUnstarted,
+  },
+  {
     name: 'an address stays with a service that was not updated',
     reason: 'The service that was to take it has not got its code either.',
     changelog: 'passes after its deploy has failed ships nothing',

@@ -5,7 +5,7 @@ import { listFindings } from './checks.ts';
 import { type Difference, judgeEndings } from './differences.ts';
 import type { Action, List, Outcome } from './list.ts';
 import { listServing } from './mixes.ts';
-import { type Finding, listRefusals, readTag } from './timeline.ts';
+import { type Finding, hasNeverStarted, listRefusals, readTag } from './timeline.ts';
 
 export interface Comparison extends Pair {
   /** Only `worse` and `otherwise` fail. */
@@ -20,9 +20,12 @@ export interface Comparison extends Pair {
   readonly findings: readonly Finding[];
 }
 
-/** Whether a kind may accept the difference. An outage qualifies only if the base serves code whose migration the candidate lacks. */
+/**
+ * Whether a kind may accept the difference. An outage qualifies only if the base serves code whose
+ * migration the candidate lacks. A new service that has never started has had no outage.
+ */
 function isAcceptable({ at, kind, subject }: Difference, { base, candidate }: Pair): boolean {
-  if (kind !== 'down') return true;
+  if (kind !== 'down' || hasNeverStarted(candidate, at, subject)) return true;
   const [before, now] = [base.outcomes[at], candidate.outcomes[at]];
   const images = listServing(before, before.addresses[subject]?.key ?? subject);
   return images.length > 0 && images.every((image) => readTag(image) > now.schema);

@@ -13,6 +13,7 @@ const hang = 'the command hangs';
 /** Each side has, for each step, what differs from `fine`, or else why the step has not ended. */
 function judge(before: readonly unknown[], now: readonly unknown[], kinds = []) {
   const [base, candidate] = [before, now].map((steps) => ({
+    first: { web: {} },
     outcomes: steps.filter((step) => step !== hang).map((step) => ({ ...fine, ...step })),
     failure: steps.find((step) => step === hang),
   }));
@@ -76,6 +77,14 @@ test('a kind can accept an outage only if the base serves code whose migration h
     hasAcceptedOutage: true,
   });
   expect(judge([{}], [stale], kinds)).toMatchObject({ verdict: 'accepted', hasAcceptedOutage: false });
+});
+
+test('a kind can accept that a new service is down only if it has never started', () => {
+  const kinds = [{ name: 'anything', covers: () => true }];
+  const added = (parts: string) => ({ serving: { ...fine.serving, added: parts } });
+  const started = { ...added('down'), events: [{ key: 'added', image: 'added:2', does: 'starts' }] };
+  expect(judge([added('added:2 first')], [added('down')], kinds).verdict).toBe('accepted');
+  expect(judge([added('added:2 first')], [started], kinds).verdict).toBe('worse');
 });
 
 test('no kind excuses a hang, even if both builds have it', () => {

@@ -4,7 +4,7 @@ import type { Pair } from './accepted.ts';
 import type { Difference } from './differences.ts';
 import { type Command, down, type Ending } from './list.ts';
 import { listServing } from './mixes.ts';
-import { type InStep, listCommands, listEvents, readTag } from './timeline.ts';
+import { hasNeverStarted, type InStep, listCommands, listEvents, readTag } from './timeline.ts';
 
 /** A request for an image that a service has never got. */
 interface Dropped extends InStep<Command> {
@@ -61,6 +61,16 @@ export function staysOut({ at, kind, subject }: Difference, pair: Pair): boolean
     return shipped.some((one) => one.key === subject && servesOnly(pair, at, subject, listImagesBefore(pair, one)));
   const isUnchanged = now.schema === getSchemaBefore(pair.candidate, at);
   return isUnchanged && now.schema < before.schema && shipped.some(({ image }) => readTag(image) === before.schema);
+}
+
+/** Whether a new service has not started, since the last command that asked for its image has failed at a migration. */
+export function staysUnstarted({ at, kind, subject }: Difference, { base, candidate }: Pair): boolean {
+  if (kind !== 'down' || !hasNeverStarted(candidate, at, subject)) return false;
+  const last = listCommands(candidate).findLast((one) => one.step <= at && readAskedImage(one, subject));
+  if (last === undefined || !hasFailed(candidate, last)) return false;
+  const image = readAskedImage(last, subject);
+  const hasLackedMigration = readTag(image) > candidate.outcomes[last.step].schema;
+  return hasLackedMigration && listServing(base.outcomes[at], subject).includes(image);
 }
 
 /** Whether an address answers where it led before a deploy that has dropped that service's write. */

@@ -64,6 +64,8 @@ class Player implements Observer {
   #password = 'first';
   /** By service: the tag that the user has asked for last, until a rollback. Its spec may not have it yet. */
   readonly #asked = new Map<string, number>();
+  /** The services of which a command has said that their update was dropped. */
+  readonly #dropped = new Set<string>();
 
   constructor(rig: Rig) {
     this.#rig = rig;
@@ -185,6 +187,8 @@ class Player implements Observer {
     const text = whole.replaceAll(/^.*(progress: |verify: ).*\n/gm, '');
     this.#lastCommand = { line, code, text, repeatedWith, beganAt, ...atExit, before, after: this.readSpecs(), file };
     this.#commands.push(this.#lastCommand);
+    for (const key of text.match(/^The update of .* was dropped/m)?.[0].match(/(?<=shop_)\w+/g) ?? [])
+      this.#dropped.add(key);
     return this.#lastCommand;
   }
 
@@ -245,7 +249,9 @@ class Player implements Observer {
   async #catchUp(): Promise<void> {
     const specs = this.readSpecs();
     const isBehind = (key: string) => (specs[key]?.password ?? this.#password) !== this.#password;
-    if (!servers.some((key) => isBehind(key) && this.#describeServing(key) === down)) return;
+    const needsIt = (key: string, serving = this.#describeServing(key)) =>
+      serving === down || (this.#dropped.has(key) && ['stopped', 'zero'].includes(serving));
+    if (!servers.some((key) => isBehind(key) && needsIt(key))) return;
     await this.#run(catchUpLine, this.#password);
     await this.#wait(45);
   }

@@ -16,6 +16,12 @@ export function listCommands({ outcomes }: Ending): InStep<Command>[] {
   return outcomes.flatMap(({ commands }, step) => commands.map((command) => ({ ...command, step })));
 }
 
+/** Whether the service has come after the first deploy, and none of its containers has started up to a step. */
+export function hasNeverStarted(ending: Ending, at: number, key: string): boolean {
+  const isNew = key in ending.outcomes[at].serving && !(key in ending.first);
+  return isNew && !listEvents(ending).some((one) => one.step <= at && one.key === key);
+}
+
 export function listEvents({ outcomes }: Ending): InStep<ContainerEvent>[] {
   return outcomes.flatMap(({ events }, step) => events.map((event) => ({ ...event, step })));
 }
