@@ -102,6 +102,25 @@ describe('an address stays', () => {
   });
 });
 
+describe('a route stays with a stopped service', () => {
+  const stopped = { serving: { web: 'stopped', worker: 'stopped', tool: 'stopped' } };
+  const find = (now: object, taken: object = routedTo('worker')) =>
+    findKinds('otherwise', 'route', [{}, taken], [{}, { ...stopped, commands: [deploy('web:2', 0)], ...now }]);
+
+  test('covers a deploy whose migration waits for the start', () => {
+    expect(find({})).toEqual(['a route stays with a stopped service until the migration has run']);
+  });
+
+  test.each([
+    ['a migration that has run', { schema: 2 }, undefined],
+    ['a taker that runs', { serving: { web: 'stopped', worker: 'worker:2 first' } }, undefined],
+    ['a route that has gone elsewhere', routedTo('tool'), undefined],
+    ['a route without its new password', {}, { addresses: { route: { key: 'worker', needsPassword: true } } }],
+  ])('does not cover %s', (_, now, taken) => {
+    expect(find(now, taken)).toEqual([]);
+  });
+});
+
 describe('a rollback takes another step', () => {
   const good = { commands: [deploy('web:2', 0)], ...serves('web:2') };
   const failed = { commands: [deploy('web:3', 1, 'web:2')], ...serves('web:2') };

@@ -42,6 +42,12 @@ export const acceptedKinds: readonly AcceptedKind[] = [
     covers: cases.keepsAddress,
   },
   {
+    name: 'a route stays with a stopped service until the migration has run',
+    reason: 'Nobody serves it either way. If the migration fails at the start, the old code still has its route.',
+    changelog: 'the route moves only after it',
+    covers: cases.keepsStoppedRoute,
+  },
+  {
     name: 'a rollback takes another step, since a dropped release is none',
     reason: 'The services that waited never changed, so the rollback does what it would do without that release.',
     changelog: 'only drops a waiting update',

@@ -80,6 +80,17 @@ export function keepsAddress({ at, kind, subject }: Difference, pair: Pair): boo
   return listDropped(pair, at).some(({ step, key }) => step === at && key === now.key);
 }
 
+/** Whether a deploy to a stopped stack leaves the route where it was, under the new rules, since its migration has yet to run. */
+export function keepsStoppedRoute({ at, kind, subject }: Difference, { base, candidate }: Pair): boolean {
+  if (kind !== 'otherwise' || subject !== 'route') return false;
+  const { addresses, serving, schema, commands } = candidate.outcomes[at];
+  const [now, taken] = [addresses.route, base.outcomes[at].addresses.route];
+  const hasStayed =
+    now.key === candidate.outcomes[at - 1]?.addresses.route.key && now.needsPassword === taken.needsPassword;
+  const awaitsMigration = commands.some(({ file }) => file !== undefined && readTag(file.migrate.image) > schema);
+  return hasStayed && awaitsMigration && [now, taken].every(({ key }) => serving[key] === 'stopped');
+}
+
 /** Finds the step of the last rollback or advice, unless the user has asked for an image since. */
 function findRollback({ list, candidate }: Pair, at: number): number | undefined {
   for (let step = at; step >= 0; step--) {
