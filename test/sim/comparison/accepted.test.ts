@@ -121,6 +121,34 @@ describe('a route stays with a stopped service', () => {
   });
 });
 
+describe('a stop rolls a paused update back', () => {
+  const stop = (text: string) => ({
+    commands: [{ ...run('stack stop shop', 0, text), before: { web: { image: 'web:2' } } }],
+    serving: { web: 'stopped' },
+  });
+  const said = stop('WARNING: the update of shop_web had paused, so it returns to revision 1');
+  const find = (...now: object[]) =>
+    findKinds(
+      'otherwise',
+      'web',
+      now.map(() => serves('web:2')),
+      now,
+    );
+
+  test('covers a start on the code that has served', () => {
+    expect(find({}, said, {})).toEqual(['a stop rolls a paused update back']);
+  });
+
+  test.each([
+    ['a stop that says nothing', [{}, stop(''), {}]],
+    ['older code than has served', [{}, said, serves('web:0')]],
+    ['another password', [{}, said, serves('web:1', 'older')]],
+    ['a later deploy that does not arrive', [{}, said, { commands: [deploy('web:2', 0)] }]],
+  ])('does not cover %s', (_, now) => {
+    expect(find(...now)).toEqual([]);
+  });
+});
+
 describe('a rollback takes another step', () => {
   const good = { commands: [deploy('web:2', 0)], ...serves('web:2') };
   const failed = { commands: [deploy('web:3', 1, 'web:2')], ...serves('web:2') };

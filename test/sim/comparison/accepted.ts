@@ -48,6 +48,12 @@ export const acceptedKinds: readonly AcceptedKind[] = [
     covers: cases.keepsStoppedRoute,
   },
   {
+    name: 'a stop rolls a paused update back',
+    reason: 'The start would otherwise replace the tasks that served by code that has failed.',
+    changelog: 'To try a paused update again, deploy it',
+    covers: cases.returnsAtStop,
+  },
+  {
     name: 'a rollback takes another step, since a dropped release is none',
     reason: 'The services that waited never changed, so the rollback does what it would do without that release.',
     changelog: 'only drops a waiting update',

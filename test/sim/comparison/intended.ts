@@ -91,6 +91,23 @@ export function keepsStoppedRoute({ at, kind, subject }: Difference, { base, can
   return hasStayed && awaitsMigration && [now, taken].every(({ key }) => serving[key] === 'stopped');
 }
 
+/** Whether a stop has said that it rolls a paused update back, and the service has again what served before that stop. */
+export function returnsAtStop({ at, kind, subject }: Difference, pair: Pair): boolean {
+  if (kind !== 'otherwise') return false;
+  const saysSo = ({ text = '' }: Command) => text.includes(`the update of shop_${subject} had paused, so it returns`);
+  const last = listCommands(pair.candidate).findLast(
+    (one) => one.step <= at && (saysSo(one) || readAskedImage(one, subject) !== undefined),
+  );
+  if (last === undefined || !saysSo(last) || !last.line.includes(' stop ')) return false;
+  const served = listServing(pair.candidate.outcomes[last.step - 1], subject);
+  return servesOnly(
+    pair,
+    at,
+    subject,
+    served.filter((image) => image !== last.before[subject].image),
+  );
+}
+
 /** Finds the step of the last rollback or advice, unless the user has asked for an image since. */
 function findRollback({ list, candidate }: Pair, at: number): number | undefined {
   for (let step = at; step >= 0; step--) {
