@@ -15,6 +15,7 @@ import type { NetworkProblem, Node, Task } from '../../../model/objects.ts';
 import { ownLabels } from '../../../model/services/labels.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../../model/view.ts';
+import { isHalting } from '../../../tasks/halt.ts';
 import { isOnNode, isWanted } from '../../../tasks/task.ts';
 import { usesReplacedCopy } from '../../../volumes/given-up.ts';
 import type { NetworkAck } from '../session.ts';
@@ -152,8 +153,21 @@ export class Networks {
       const wasAway = this.#returned.has(task.nodeId) || isAway(this.#options.view.get('node', task.nodeId));
       if (this.#feed.versionOf(task.nodeId) === 0 || wasAway) this.#delay(task, { wasActive: false });
     }
+    for (const nodeId of this.#returned) this.#delayHalting(nodeId);
     this.#stopping.clear();
     this.#returned.clear();
+  }
+
+  /**
+   * Delays the tasks of a node that returns while its host shuts down. They go from away to halting
+   * without ever being active, so the feed withdraws nothing.
+   */
+  #delayHalting(nodeId: string): void {
+    const { view } = this.#options;
+    const node = view.get('node', nodeId);
+    for (const task of view.tasksOfNode(nodeId))
+      if (isHalting(task, node) && this.#mayBeRouted(task) && !this.#gate.delays(task.id))
+        this.#delay(task, { wasActive: false });
   }
 
   /** Registers a node, and returns all the network records that it needs. */

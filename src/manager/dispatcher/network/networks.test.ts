@@ -287,6 +287,31 @@ describe('a task that is to stop', () => {
     expect(sentState(n1)).toBe(TaskState.shutdown);
   });
 
+  test('is held if its node has returned amid a shutdown, until each node has its first records', async () => {
+    const cluster = await twoTasks({ serviceLabels: { 'tscluster.drain-delay': '0s' } });
+    const [n1, n2, n3] = await connected(cluster);
+    await cluster.change((tx) => {
+      tx.create('task', running('second', 'n2'));
+      tx.update('node', { ...tx.get('node', 'n1'), status: { ...ready, state: 'down' } });
+    });
+    await pass(cluster, 12, [n1, n2, n3]);
+    n2.cut();
+    const again = rawSession(cluster, 'n2');
+    await again.hello();
+    await cluster.change((tx) => {
+      const node = tx.get('node', 'n1');
+      const description = { ...node.description, halting: true };
+      tx.update('node', { ...node, description, status: { ...ready, state: 'disconnected' } });
+    });
+    await cluster.clock.advance(100);
+    await stop(cluster);
+    await cluster.clock.advance(500);
+    expect(sentState(n1)).toBe(TaskState.running);
+    for (const session of [n1, again, n3]) acknowledge(session);
+    await cluster.clock.advance(10);
+    expect(sentState(n1)).toBe(TaskState.shutdown);
+  });
+
   test('is held if that is decided while the leader pauses between two nodes', async () => {
     const cluster = await twoTasks();
     const [n1] = await connected(cluster);
