@@ -153,6 +153,9 @@ test('a renamed database is refused beside its old self, and takes over its data
 });
 
 test('renamed members and sharers find their volumes', async () => {
+  const refused = await apps.site.tryDeploy('orders', rename('files', 'storage'), '--prune');
+  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('service stop orders_files') });
+  await apps.site.manager.ok(['service', 'stop', 'orders_files']);
   await Promise.all([
     apps.site.deploy('etcd', rename('member', 'server'), '--prune'),
     apps.site.deploy('orders', rename('files', 'storage'), '--prune'),
