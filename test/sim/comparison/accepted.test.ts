@@ -4,13 +4,14 @@ import { acceptedKinds } from './accepted.ts';
 
 const deploy = (web: string, code: number, had = 'web:1') => {
   const [before, file] = [had, web].map((image) => ({ web: { image }, migrate: { image: `once:${image.at(-1)}` } }));
-  return { line: 'stack deploy --wait', code, before, after: code === 0 ? file : before, file };
+  return { line: 'stack deploy --wait', code, text: '', before, after: code === 0 ? file : before, file };
 };
 const update = (image: string, migrate: string) => {
   const before = { web: { image: 'web:1' }, migrate: { image: migrate } };
   return {
     line: `service update --image ${image} shop_web`,
     code: 0,
+    text: '',
     before,
     after: { web: { image }, migrate: before.migrate },
   };

@@ -94,7 +94,7 @@ export function keepsStoppedRoute({ at, kind, subject }: Difference, { base, can
 /** Whether a stop has said that it rolls a paused update back, and the service has again what served before that stop. */
 export function returnsAtStop({ at, kind, subject }: Difference, pair: Pair): boolean {
   if (kind !== 'otherwise') return false;
-  const saysSo = ({ text = '' }: Command) => text.includes(`the update of shop_${subject} had paused, so it returns`);
+  const saysSo = ({ text }: Command) => text.includes(`the update of shop_${subject} had paused, so it returns`);
   const last = listCommands(pair.candidate).findLast(
     (one) => one.step <= at && (saysSo(one) || readAskedImage(one, subject) !== undefined),
   );
