@@ -42,8 +42,8 @@ export const expected: Readonly<Record<string, Difference>> = {
     },
   },
   'inside-network': {
-    reason: gatewayLink,
-    ours: { routes: 'IP/24 dev eth0 IP dev eth1', prefixes: 'eth0 IP/24 eth1 IP/32 lo 127.0.0.1/8', mtu: '1450 1450' },
+    reason: `${gatewayLink} A network gets a /22, so that a large stack can restart.`,
+    ours: { routes: 'IP/22 dev eth0 IP dev eth1', prefixes: 'eth0 IP/22 eth1 IP/32 lo 127.0.0.1/8', mtu: '1450 1450' },
   },
   'inside-no-network': {
     reason: gatewayLink,
