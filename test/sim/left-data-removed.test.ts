@@ -71,6 +71,18 @@ test('a rename back is judged as a rename, although the two names had run side b
   });
 });
 
+test('such a rename back is refused after a release and its rollback too, and passes with the printed flag', async () => {
+  const app = await makeApp();
+  await app.deploy({ a: plain('d:/d') });
+  await app.deploy({ b: plain('e:/d') });
+  await app.write('text', '/d', app.tasks('app_b')[0]);
+  await app.scene.sh('service rm app_a');
+  await app.deploy({ b: { ...plain('e:/d'), environment: { A: 'b' } } });
+  await app.scene.sh('stack rollback app', remove);
+  await app.deploy(plain('d:/d'), readFlags(await app.refuse(plain('d:/d'))));
+  expect([app.tasks().length, app.holds('app_e', 'text')]).toEqual([1, true]);
+});
+
 test('the same file passes, whatever was left or pruned before stack rm', async () => {
   const app = await makeApp();
   const tmpfs = plain({ type: 'tmpfs', target: '/d' });
