@@ -12,7 +12,7 @@ import { realClock } from '../src/lib/real.ts';
 import { settleMs } from '../src/worker/storage/changed-files.ts';
 import { Volumes } from '../src/worker/storage/volumes.ts';
 import { must, until } from '../test/e2e/hosts.ts';
-import { judge, median } from './swarm/report.ts';
+import { getVerdict, median } from './swarm/report.ts';
 
 /** Without reflinks, the goal is the time of `cp -a`. */
 const reflinkGoalSeconds = 2;
@@ -149,6 +149,6 @@ async function measurePostgres(disk: Disk, { type, rounds, checkpoint, pause }: 
   const what = `PostgreSQL of ${size.toFixed(1)} GB on ${type}, of which ${changedGb.toFixed(1)} GB change`;
   const room = `room for ${(Math.max(...rooms) / size).toFixed(2)} copies`;
   const goalSeconds = type === 'ext4' ? (median(copies) ?? 0) : reflinkGoalSeconds;
-  const verdict = judge(median(pauses) ?? 0, 'less', goalSeconds);
+  const verdict = getVerdict(median(pauses) ?? 0, 'less', goalSeconds);
   console.log(`${what}: pause ${spread(pauses)}, ${verdict}; cp -a of those ${spread(copies)}; ${room}`);
 }

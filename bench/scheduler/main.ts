@@ -5,7 +5,7 @@
  */
 
 import { parseArgs } from 'node:util';
-import { judge, markdown, median } from '../swarm/report.ts';
+import { getVerdict, markdown, median } from '../swarm/report.ts';
 import { calibrationMs } from './calibration.ts';
 import { type Case, cases, ratioGoal, scaled } from './cases.ts';
 import { measure } from './run.ts';
@@ -41,7 +41,7 @@ const body = results.map(({ one, ms }) => [
   `${ms.toFixed(0)} ms`,
   (ms / one.peer).toFixed(3),
   String(Math.round(one.tasks / (ms / 1000))),
-  judge(ms / one.peer, 'less', ratioGoal),
+  getVerdict(ms / one.peer, 'less', ratioGoal),
 ]);
 console.log(markdown(head, body));
 console.log(`\n* recorded earlier, and scaled to this machine: the calibration took ${calibration.toFixed(0)} ms\n`);

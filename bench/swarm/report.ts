@@ -44,20 +44,20 @@ export function compare(ours: Figures, peer: Figures): readonly Row[] {
     if (value === undefined && !peer.has(name)) return [];
     const ratio = value === undefined || peerValue === undefined ? undefined : value / peerValue;
     const row = { name, case: one, rounds, peerRounds, ...defined({ value, peerValue, ratio, limit }) };
-    return [{ ...row, verdict: judgeRow(row) }];
+    return [{ ...row, verdict: getRowVerdict(row) }];
   });
 }
 
-function judgeRow({ case: { goals = [], better }, value, peerValue, limit }: Omit<Row, 'verdict'>): Verdict {
+function getRowVerdict({ case: { goals = [], better }, value, peerValue, limit }: Omit<Row, 'verdict'>): Verdict {
   const verdicts = goals.map((goal) => {
     const base = { unit: 1, peer: peerValue, limit }[goal.against];
-    return value === undefined || base === undefined ? '' : judge(value, better, goal.value * base);
+    return value === undefined || base === undefined ? '' : getVerdict(value, better, goal.value * base);
   });
   if (verdicts.includes('MISSED')) return 'MISSED';
   return verdicts.length === 0 || verdicts.includes('') ? '' : 'ok';
 }
 
-export function judge(value: number, better: Case['better'], goal: number): Verdict {
+export function getVerdict(value: number, better: Case['better'], goal: number): Verdict {
   return (better === 'less' ? value <= goal : value >= goal) ? 'ok' : 'MISSED';
 }
 

@@ -2,7 +2,7 @@
  * `npm run bench -- tunnel`: what the encrypted data path costs. Prints a table and a JSON line per
  * result. Needs root.
  */
-import { judge } from '../swarm/report.ts';
+import { getVerdict } from '../swarm/report.ts';
 import { measureTunnel } from './measure.ts';
 import type { Result } from './result.ts';
 
@@ -15,7 +15,7 @@ function say(result: Result): void {
 
 function describe({ case: name, value, unit, ratio, goal, note }: Result): string[] {
   const figure = value >= 100 ? String(Math.round(value)) : value.toPrecision(3);
-  const verdict = goal === undefined ? '' : ` (goal ≥ ${goal}×: ${judge(ratio ?? 0, 'more', goal)})`;
+  const verdict = goal === undefined ? '' : ` (goal ≥ ${goal}×: ${getVerdict(ratio ?? 0, 'more', goal)})`;
   const compared = ratio === undefined ? '' : `${ratio.toFixed(2)}×${verdict}`;
   return [name, `${figure} ${unit}`, compared, note ?? ''];
 }

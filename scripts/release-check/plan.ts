@@ -20,7 +20,7 @@ export interface Step {
   readonly state: (typeof states)[number];
 }
 
-function judge(outcome: Outcome | undefined, key: string): Step['state'] {
+function getState(outcome: Outcome | undefined, key: string): Step['state'] {
   if (outcome === undefined) return 'due';
   // Whatever its key: a mend changes that, and the mended part is the one to hear of first.
   if (!outcome.hasPassed) return 'failed';
@@ -29,7 +29,7 @@ function judge(outcome: Outcome | undefined, key: string): Step['state'] {
 
 /** Gives each part its state, and puts the failed ones first. */
 export function planSteps(parts: readonly Part[], records: Records, keyOf: (part: Part) => string): readonly Step[] {
-  const steps = parts.map((part) => ({ part, state: judge(records[part.name], keyOf(part)) }));
+  const steps = parts.map((part) => ({ part, state: getState(records[part.name], keyOf(part)) }));
   return states.flatMap((state) => steps.filter((step) => step.state === state));
 }
 
