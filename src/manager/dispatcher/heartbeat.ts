@@ -56,9 +56,13 @@ export class Heartbeats {
    * Returns the silence after which the node is down. A host that shuts down gets the grace of a
    * stopped daemon, even if it cannot send `leaving`.
    */
-  graceMs({ heartbeatMs, isShuttingDown }: RegisteredNode): number {
-    const graceMs = heartbeatGraceMs(this.#view, heartbeatMs, this.#limits);
-    return isShuttingDown ? Math.max(graceMs, this.#limits.leaveGraceMs) : graceMs;
+  graceMs(node: RegisteredNode): number {
+    return node.isShuttingDown ? this.leaveGraceMs(node) : heartbeatGraceMs(this.#view, node.heartbeatMs, this.#limits);
+  }
+
+  /** Returns the grace of a planned stop, which is never shorter than that of a crash. */
+  leaveGraceMs({ heartbeatMs }: RegisteredNode): number {
+    return Math.max(heartbeatGraceMs(this.#view, heartbeatMs, this.#limits), this.#limits.leaveGraceMs);
   }
 }
 
@@ -91,6 +95,6 @@ export function* registrationWindows(
   for (const { id, role, status } of view.list('node')) {
     if (status.state === 'ready') yield [id, role === 'worker' ? workerWindowMs : windowMs];
     else if (status.state === 'disconnected')
-      yield [id, status.isOutdated ? limits.outdatedGraceMs : limits.leaveGraceMs];
+      yield [id, status.isOutdated ? limits.outdatedGraceMs : Math.max(windowMs, limits.leaveGraceMs)];
   }
 }

@@ -3,7 +3,7 @@ export interface DispatcherLimits {
   readonly missedHeartbeats: number;
   /** How long nodes have to register with a new leader. */
   readonly registerWindowMs: number;
-  /** How long after a graceful disconnect a node is marked down. */
+  /** The least time after a graceful disconnect until a node is marked down. */
   readonly leaveGraceMs: number;
   /** How long a node that is too old may be silent. Its remedy stops the daemon for an install. */
   readonly outdatedGraceMs: number;
