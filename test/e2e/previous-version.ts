@@ -31,6 +31,7 @@ export const commitOf = {
   '0.7.0': 'd6652cbe84152c5c056832ad1b379296a855d432',
   '0.8.0': 'a67ed85a420dfc406f899c0f528db6f0dac6481a',
   '0.9.0': 'b257f3d32d8e1d3a39b29f017b0ed7350653710d',
+  '0.10.0': '7a21b52f411d252b09e807982f64ebf111f1fe34',
 } as const;
 export type Commit = (typeof commitOf)[keyof typeof commitOf];
 /** Every released commit, oldest first. Each has a fixture, and an upgrade test starts from it. */
