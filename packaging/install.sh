@@ -35,8 +35,8 @@ check_host() {
 check_running_version() {
   systemctl -q is-active tscluster.service 2>/dev/null || return 0
   running=$("$prefix/bin/tscluster" --version | sed 's/.* //')
-  printf '%s\n' 0.9.0 "$running" | sort -CV ||
-    fail "this host runs $running, and this release shares a cluster only with 0.9.0 or newer. Write a backup, and stop every older daemon, on the managers first. Then install and start tscluster on those nodes, on the workers first"
+  printf '%s\n' 0.10.0 "$running" | sort -CV ||
+    fail "this host runs $running, and this release shares a cluster only with 0.10.0 or newer. Write a backup, and stop every older daemon, on the managers first. Then install and start tscluster on those nodes, on the workers first"
 }
 
 # Copies everything before it renames anything, so a full disk leaves the old version complete.

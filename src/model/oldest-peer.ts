@@ -3,7 +3,7 @@
 /**
  * The release before this one. `packaging/debian/preinst` and `packaging/install.sh` name it too.
  */
-export const oldestPeer = '0.9.0';
+export const oldestPeer = '0.10.0';
 
 /** Whether a daemon of this version is older than `oldestPeer`. An unknown version is not. */
 export function isTooOld(version: string): boolean {

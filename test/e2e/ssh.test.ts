@@ -11,8 +11,8 @@ import { serveLocalImages } from './images.ts';
 import { commitOf, getVersion, hasPreviousCommit, lastRelease, previousProgram } from './previous-version.ts';
 import { groupId, lacksSshd, SshHosts } from './ssh-hosts.ts';
 
-const isSkipped = lacksSshd || ![commitOf['0.8.0'], lastRelease].every(hasPreviousCommit);
-const [previousVersion, tooOldVersion] = [lastRelease, commitOf['0.8.0']].map(getVersion);
+const isSkipped = lacksSshd || ![commitOf['0.9.0'], lastRelease].every(hasPreviousCommit);
+const [previousVersion, tooOldVersion] = [lastRelease, commitOf['0.9.0']].map(getVersion);
 let hosts: Hosts;
 let ssh: SshHosts;
 let n1: Host, n2: Host, n3: Host, n4: Host, n5: Host, n6: Host;
@@ -238,9 +238,9 @@ describe.skipIf(isSkipped)('ssh:// to a daemon of the last release', () => {
   });
 });
 
-describe.skipIf(isSkipped)('install on a cluster of 0.8.0', () => {
+describe.skipIf(isSkipped)('install on a cluster of 0.9.0', () => {
   test('refuses before it writes a backup or changes a host, and names the way', async () => {
-    await startOld(n6, await previousProgram(commitOf['0.8.0']));
+    await startOld(n6, await previousProgram(commitOf['0.9.0']));
     writeFiles(n6.dir, { installed: tooOldVersion });
     await n6.ok(['init', '--data-path', 'plain']);
     await expect.poll(() => nodeTable(n6)).toMatchObject([{ status: 'Ready' }]);

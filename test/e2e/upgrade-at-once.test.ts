@@ -29,7 +29,7 @@ const few = [releases[0], commitOf['0.2.0'], releases.at(-2)];
 const commits = isAll ? (hasFewReleases ? few : releases) : [commitOf['0.2.0']];
 const managerCount = isAll ? 3 : 1;
 
-/** Follows "From 0.8.0 or earlier" in docs/upgrade.md. */
+/** Follows "From 0.9.0 or earlier" in docs/upgrade.md. */
 async function upgradeAllAtOnce(cluster: PreviousCluster): Promise<void> {
   const { managers, workers, nodes } = cluster;
   await cluster.beginPhase('the old daemons stop');
@@ -98,15 +98,15 @@ test.skipIf(!commits.every(hasPreviousCommit)).for(commits)(
   },
 );
 
-test.skipIf(!hasPreviousCommit(commitOf['0.8.0']))(
-  'a worker of 0.8.0 gets no session from a new leader, and keeps its tasks until its own upgrade',
+test.skipIf(!hasPreviousCommit(commitOf['0.9.0']))(
+  'a worker of 0.9.0 gets no session from a new leader, and keeps its tasks until its own upgrade',
   async () => {
     const hosts = await Hosts.up({ ...place, count: 2 });
     onTestFinished(() => hosts.down());
     const [manager, worker] = hosts.hosts;
-    const [program] = await Promise.all([previousProgram(commitOf['0.8.0']), serveLocalImages(hosts)]);
+    const [program] = await Promise.all([previousProgram(commitOf['0.9.0']), serveLocalImages(hosts)]);
     const previous = connectPrevious(program, manager);
-    const oldVersion = getVersion(commitOf['0.8.0']);
+    const oldVersion = getVersion(commitOf['0.9.0']);
     const sentence = explainTooOld(oldVersion);
     const graceMs = defaultDispatcherLimits.leaveGraceMs;
     const describeWorker = () =>

@@ -139,10 +139,10 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
   });
 
   test.each([
-    ['0.8.0+1700000000.a67ed85a', 'active', 1],
+    ['0.9.0+1700000000.b257f3d3', 'active', 1],
     ['0.1.0', 'active', 1],
-    ['0.8.0+1700000000.a67ed85a', 'stopped', 0],
-    [`${oldestPeer}+1700000000.b257f3d3`, 'active', 0],
+    ['0.9.0+1700000000.b257f3d3', 'stopped', 0],
+    [`${oldestPeer}+1700000000.7a21b52f`, 'active', 0],
     [`${oldestPeer}~rc1`, 'active', 0],
     ['0.100.0', 'active', 0],
   ])('begin an upgrade from %s, whose daemon is %s, with exit code %i', async (installed, state, code) => {

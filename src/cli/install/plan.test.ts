@@ -15,7 +15,7 @@ import {
 } from './plan.ts';
 import { parseFacts } from './scripts.ts';
 
-const release = { version: '0.9.0+bbbb', packages: new Map([['amd64', {}]]) };
+const release = { version: '0.10.0+bbbb', packages: new Map([['amd64', {}]]) };
 const factsOf = (lines: string) => parseFacts(`${lines}\nhostname a\narch amd64\nsystemd\naddress 192.0.2.1 eth0`);
 const member = (NodeID: string) => ({ ServerVersion: release.version, Swarm: { NodeID, LocalNodeState: 'active' } });
 
@@ -36,8 +36,8 @@ test.each([
   ['arch ', undefined, 'needs apt-get'],
   ['archive', undefined, 'not from the .deb'],
   ['', member('a'), 'not from the .deb'],
-  ['package installed\nversion 0.10.0+aaaa', member('a'), 'newer than 0.9.0'],
-  ['package installed\nversion 0.9.0+cccc', member('a'), 'none'],
+  ['package installed\nversion 0.11.0+aaaa', member('a'), 'newer than 0.10.0'],
+  ['package installed\nversion 0.10.0+cccc', member('a'), 'none'],
   ['package half-configured', undefined, 'none'],
   ['package installed\nidentity', undefined, 'has the data of a cluster, but no daemon answers'],
   ['package installed\nidentity', member('a'), 'none'],
@@ -47,11 +47,11 @@ test.each([
 
 test('a package that is not configured, or whose daemon is the old one, is not current', () => {
   const current = (status, info) =>
-    isCurrent({ facts: factsOf(`package ${status}\nversion 0.9.0+bbbb`), info }, release);
+    isCurrent({ facts: factsOf(`package ${status}\nversion 0.10.0+bbbb`), info }, release);
   expect(current('installed', member('a'))).toBe(true);
   expect(current('installed\nunfinished', member('a'))).toBe(false);
   expect(current('unpacked', member('a'))).toBe(false);
-  expect(current('installed', { ServerVersion: '0.9.0+aaaa' })).toBe(false);
+  expect(current('installed', { ServerVersion: '0.10.0+aaaa' })).toBe(false);
 });
 
 test('a worker alone founds no cluster, and a new host takes no name of a node', () => {
@@ -134,11 +134,11 @@ test('a pool is warned of only if the cluster lacks it', () => {
 });
 
 test('an upgrade from before the last release is refused with the way, whether the daemon runs or not', () => {
-  const running = { name: 'h', facts: factsOf(''), info: { ...member('a'), ServerVersion: '0.8.0+aaaa' } };
-  const stopped = { name: 'h', facts: { ...factsOf(''), installed: '0.8.0+aaaa', hasIdentity: true } };
+  const running = { name: 'h', facts: factsOf(''), info: { ...member('a'), ServerVersion: '0.9.0+aaaa' } };
+  const stopped = { name: 'h', facts: { ...factsOf(''), installed: '0.9.0+aaaa', hasIdentity: true } };
   for (const host of [running, stopped])
     expect(ageObstacles([host], []).join('\n')).toMatch(
-      /^h: it has 0.8.0\+aaaa\n.*backup.*managers first.*workers first/s,
+      /^h: it has 0.9.0\+aaaa\n.*backup.*managers first.*workers first/s,
     );
   expect(hostObstacle(stopped, { release, advertise: [] })).toBeUndefined();
 });
@@ -149,10 +149,10 @@ test('the last release, a new host and an old node that is down hold no upgrade 
     Description: { Engine: { EngineVersion } },
     Status: { State },
   });
-  const last = { name: 'h', facts: factsOf(''), info: { ...member('a'), ServerVersion: '0.9.0+aaaa' } };
+  const last = { name: 'h', facts: factsOf(''), info: { ...member('a'), ServerVersion: '0.10.0+aaaa' } };
   const fresh = { name: 'i', facts: factsOf('') };
-  expect(ageObstacles([last, fresh], [node('0.10.0', 'ready'), node('', 'unknown'), node('0.8.0', 'down')])).toEqual(
+  expect(ageObstacles([last, fresh], [node('0.11.0', 'ready'), node('', 'unknown'), node('0.9.0', 'down')])).toEqual(
     [],
   );
-  expect(ageObstacles([last], [node('0.8.0', 'ready')])[0]).toBe('x: it has 0.8.0');
+  expect(ageObstacles([last], [node('0.9.0', 'ready')])[0]).toBe('x: it has 0.9.0');
 });
