@@ -99,8 +99,11 @@ for (const restic of ['this system', 'Debian 13'] as const) {
       const { open, server, stored, byHand } = await siteOf(restic);
       const { repository } = open();
       await repository.create(signal);
-      // No chunk is larger than 8 MiB, so the two archives share their first ones and no more.
-      const [common, secret] = [Buffer.concat(Array(90).fill(content)), randomBytes(100_000)];
+      // By default, restic leaves a large pack alone while under 5 % of the repository is unused. The
+      // random bytes make it so, since the repeated ones shrink to almost nothing.
+      const common = Buffer.concat([randomBytes(8_000_000), ...Array(90).fill(content)]);
+      // No chunk is larger than 8 MiB, so the two archives share all but their last ones.
+      const secret = randomBytes(100_000);
       await repository.save(header, Readable.from([common, secret]), signal);
       const [id] = stored('snapshots').map((path) => path.slice(-64));
       const kept = Buffer.concat([common, content]);

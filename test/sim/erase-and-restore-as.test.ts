@@ -68,6 +68,16 @@ describe('backups rm', () => {
     await expectRefusal(scene, 'backups check', 'has lost 1 snapshot');
   });
 
+  test('keeps the backups of volumes whose names contain the erased one', async () => {
+    const scene = await withBackups();
+    const names = ['files2', 'old_files'];
+    await scene.deploy('blog', names, 'a3');
+    await scene.save();
+    await deleteShop(scene);
+    await scene.sh('backups rm -f files');
+    expect(['files', ...names].map((name) => scene.repository.archives(name).length)).toEqual([0, 1, 1]);
+  });
+
   test('asks at a terminal, and erases only after a yes', async () => {
     const scene = await withDeletedVolume();
     const answer = async (text: string) => {

@@ -49,6 +49,24 @@ test('old code does not return to data on which the new code has started, until 
   expect(rig.listServing('web')).toEqual(oldTasks);
 });
 
+test('nor does old code return to a kept volume on which the new code has started', async () => {
+  const folder = '/var/lib/postgresql/data';
+  // Only a database keeps the volumes of several replicas.
+  const db = describeServer('postgres:16', { volumes: [folder] });
+  const rig = await Rig.open({ db: { ...db, deploy: { ...db.deploy, replicas: 2 } } });
+  for (const { executor, programs, volumes } of rig.world.agents)
+    for (const id of executor.running())
+      volumes.disk.contents.set(volumes.disk.findAt(programs.starts.get(id).task, folder), 'rows');
+  await rig.settle(5_000);
+  expect(rig.getService('db').keptVolumes).toHaveLength(2);
+  rig.refuse('postgres:17', 'db');
+  expect((await rig.deploy({ db: 'postgres:17' })).started).toEqual(['postgres:17']);
+  expect(rig.listServing('db')).toEqual(['postgres:16']);
+  await rig.run('service stop shop_db');
+  rig.refused.clear();
+  expect(await rig.run('service start shop_db')).toMatchObject({ code: 0, started: ['postgres:17'] });
+});
+
 test('a service with data returns if the new code has never started', async () => {
   const rig = await openWeb(withData, 'stop-first');
   await rig.deploy({ web: 'absent:2' });

@@ -64,3 +64,15 @@ test('a write that is refused in its turn fails the command and the entry with t
     /^failed: shop_web: .*shop_other.*\nunfinished/,
   );
 });
+
+test('a write starts no second database server on a volume that another has taken meanwhile', async () => {
+  const folder = '/var/lib/postgresql/data';
+  const db = describeServer('postgres:16', afterMigration);
+  const rig = await Rig.open({ migrate: describeMigration({ restart: 'no' }), db }, 0, 1, { volumes: { data: {} } });
+  rig.services.db.volumes = [`data:${folder}`];
+  expect((await rig.deploy({ migrate: 'long:2', db: 'postgres:17' }, '-d')).code).toBe(0);
+  await rig.run(`service create --no-resolve-image --name other --mount src=shop_data,dst=${folder} postgres:18`);
+  await rig.world.pass(45_000);
+  expect(rig.listRunning()).toEqual(['postgres:16', 'postgres:18']);
+  expect(rig.getService('db').next.failure.text).toContain('two database servers');
+});
