@@ -9,7 +9,7 @@ import { parseArgs } from 'node:util';
 import { execute } from '../../test/e2e/hosts.ts';
 import { useNewestDocker } from './newest-docker.ts';
 import { packagedCommand } from './packaged.ts';
-import { compare, figure, jsonLine, table } from './report.ts';
+import { compare, figure, jsonLine, say, table } from './report.ts';
 import { clearHosts, type Orchestrator, type Setting, Subject, swarmObstacle } from './subject.ts';
 import { groups, type Test, tests } from './tests.ts';
 
@@ -28,10 +28,6 @@ interface Measured {
   /** Case → one figure per round. */
   readonly figures: Map<string, number[]>;
   readonly failures: string[];
-}
-
-function say(text: string): void {
-  process.stderr.write(`bench: ${text}\n`);
 }
 
 function options(): Options {

@@ -27,6 +27,10 @@ export interface Row {
   readonly verdict: Verdict;
 }
 
+export function say(text: string): void {
+  process.stderr.write(`bench: ${text}\n`);
+}
+
 export function median(values: readonly number[]): number | undefined {
   const sorted = values.toSorted((a, b) => a - b);
   const high = sorted[sorted.length >> 1];
@@ -42,7 +46,7 @@ export function compare(ours: Figures, peer: Figures): readonly Row[] {
     const peerValue = median(peerRounds);
     const limit = median(ours.get(`${name} limit`) ?? []);
     if (value === undefined && !peer.has(name)) return [];
-    const ratio = value === undefined || peerValue === undefined ? undefined : value / peerValue;
+    const ratio = value === undefined || !peerValue ? undefined : value / peerValue;
     const row = { name, case: one, rounds, peerRounds, ...defined({ value, peerValue, ratio, limit }) };
     return [{ ...row, verdict: getRowVerdict(row) }];
   });

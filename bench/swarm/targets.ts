@@ -8,7 +8,7 @@ export interface Bound {
 
 export interface Case {
   readonly work: string;
-  readonly unit: 'ms' | '1/s' | 'MB' | '%' | 'requests';
+  readonly unit: 'ms' | '1/s' | 'MB' | '%' | 'requests' | 'commands';
   readonly better: 'less' | 'more';
   /** The peer's case to compare with, where it has no such case itself. */
   readonly peerCase?: string;
@@ -89,11 +89,17 @@ export const cases: Readonly<Record<string, Case>> = {
   'route lost': { work: 'lost on a route in 50 updates', unit: 'requests', better: 'less', goals: [fixed(0)] },
   'route sent': { work: '… of', unit: 'requests', better: 'more' },
   failover: { work: 'cable of a host cut, replacements running', unit: 'ms', better: 'less', goals: [peer(1 / 7)] },
-  leader: { work: 'cable of the leader cut, write taken', unit: 'ms', better: 'less', goals: [peer(1 / 10)] },
+  leader: { work: 'cable of the leader cut, a command has worked', unit: 'ms', better: 'less', goals: [peer(1 / 10)] },
+  'leader failed': { work: '… failed tries before that', unit: 'commands', better: 'less', goals: [fixed(0)] },
+  'leader first': { work: '… its first try has ended', unit: 'ms', better: 'less' },
   'writes 1': { work: 'small writes, 1 client', unit: '1/s', better: 'more', goals: [peer(2.5)] },
   'writes 1 p50': { work: '… half of them within', unit: 'ms', better: 'less' },
   'writes 32': { work: 'small writes, 32 clients', unit: '1/s', better: 'more', goals: [peer(15)] },
   'writes 32 p99': { work: '… 99 of 100 within', unit: 'ms', better: 'less' },
+  'follower writes 1': { work: 'small writes through a follower, 1 client', unit: '1/s', better: 'more' },
+  'follower writes 1 p50': { work: '… half of them within', unit: 'ms', better: 'less' },
+  'follower writes 32': { work: 'small writes through a follower, 32 clients', unit: '1/s', better: 'more' },
+  'follower writes 32 p99': { work: '… 99 of 100 within', unit: 'ms', better: 'less' },
   'image deploy': { work: 'a changed file to 3 new running tasks', unit: 'ms', better: 'less', goals: [peer(1 / 3)] },
   resting: {
     work: 'share of a core, three managers at rest, 30 services',

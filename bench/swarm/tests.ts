@@ -11,6 +11,7 @@ import { sum, totalMs } from '../processes.ts';
 import { checkHealth, logSteadily, pipeThroughExec, readFullLog } from './all-day.ts';
 import { deploy } from './deploy.ts';
 import { containerdAlone } from './limits.ts';
+import { loseLeader } from './lost-leader.ts';
 import { buildAndDeploy } from './own-images.ts';
 import { rebalance } from './rebalance.ts';
 import { median } from './report.ts';
@@ -46,8 +47,9 @@ export const tests: Readonly<Record<string, Test>> = {
   'route updates': (ground) => routeUpdates(ground, 50),
   failover: (ground) => failover(ground, 6),
   leader: loseLeader,
-  writes: measureWrites,
+  writes: ({ leader }) => measureWrites(leader, 'writes'),
   resting: restWithServices,
+  follower: ({ follower }) => measureWrites(follower, 'follower writes'),
   'create limits': createLimits,
   'image deploy': buildAndDeploy,
 };
@@ -60,7 +62,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
   failures: ['failover', 'leader'],
   routes: ['route rate'],
   moves: ['move', 'downtime'],
-  load: ['memory', 'writes', 'resting'],
+  load: ['memory', 'writes', 'resting', 'follower'],
 };
 
 async function create(ground: Ground, replicas: number): Promise<Figures> {
@@ -171,27 +173,5 @@ async function failover(ground: Ground, replicas: number): Promise<Figures> {
     await follower.heal();
     await pause(8_000);
     await removeService(ground, 'failover', replicas);
-  }
-}
-
-/** From the pulled cable of the leader's host to a write that another manager takes. */
-async function loseLeader({ leader, follower }: Ground): Promise<Figures> {
-  const start = performance.now();
-  try {
-    await leader.cut();
-    // A write that went to the old leader hangs, so the next one does not wait for it.
-    let takenAt: number | undefined;
-    const write = () => call(follower, 'POST', '/configs/create', { Name: `leader${Date.now()}`, Data: 'eA==' }, 1_000);
-    const end = await until('a write taken', async () => {
-      write().then(
-        () => (takenAt ??= performance.now()),
-        () => {},
-      );
-      await pause(50);
-      return takenAt;
-    });
-    return { leader: end - start };
-  } finally {
-    await leader.heal();
   }
 }
