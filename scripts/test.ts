@@ -45,7 +45,7 @@ function runTests(run: Run, extraArgs: readonly string[], progressDir?: string):
   const version = String(spawnSync(node, ['--version']).stdout).trim();
   const record = progressDir && `${progressDir}/${version}`;
   const cases = { ...(run.isAll && { TESTS: 'all' }), ...(run.hasFewReleases && { TESTS_RELEASES: 'few' }) };
-  const env = { ...process.env, ...cases, TESTS_TIER: run.tier, TESTS_PASSED: record };
+  const env = { ...process.env, ...cases, TESTS_PASSED: record };
   const args = [installedPath('node_modules/vitest/vitest.mjs'), 'run', ...run.args, ...extraArgs];
   console.log(`Tests on Node.js ${version}`);
   const passedCount = readPassed(record).length;
@@ -57,9 +57,9 @@ function runTests(run: Run, extraArgs: readonly string[], progressDir?: string):
   if (status !== 0) process.exit(status ?? 1);
 }
 
-/** Leaves out the files that an unfinished run has passed with the same key, which stands for the files that count. */
-function resumeTests(run: Run, key: string): void {
-  const progressDir = installedPath(`.cache/passed/${key}`);
+/** Leaves out the files that an unfinished run has passed on the same tree. */
+function resumeTests(run: Run): void {
+  const progressDir = installedPath(`.cache/passed/${hashTree(installedPath(''))}`);
   mkdirSync(progressDir, { recursive: true });
   runTests(run, [], progressDir);
   rmSync(progressDir, { recursive: true });
@@ -69,9 +69,7 @@ function main([selection = '', ...args]: readonly string[]): void {
   const run = selections[selection];
   if (run === undefined)
     throw new Error(`unknown selection "${selection}": use one of ${Object.keys(selections).join(', ')}`);
-  // The release check sets the variable.
-  const key = selection === 'all' ? hashTree(installedPath('')) : process.env['TESTS_KEY'];
-  if (key !== undefined && args.length === 0) resumeTests(run, key);
+  if (selection === 'all' && args.length === 0) resumeTests(run);
   else runTests(run, args);
 }
 

@@ -1,20 +1,18 @@
 /**
- * `npm run test:release [-- --list] [PART…]`: runs the parts that have no record of passing.
+ * `npm run test:release [-- --list] [PART…]`: runs or lists the named parts, or all of them.
  * Exit code 1: a part has not passed. 2: the check itself could not run.
  */
 import { messageOf } from '../../src/lib/errors.ts';
 import { installedPath } from '../../src/lib/installation.ts';
-import { ReleaseCheck } from './check.ts';
+import { chooseParts, runParts } from './check.ts';
 import { parts } from './parts.ts';
-import { passesDir } from './passes.ts';
-import { chooseParts } from './plan.ts';
 
 function main(args: readonly string[]): void {
   const names = args.filter((word) => word !== '--list');
-  const check = new ReleaseCheck(installedPath(''), chooseParts(parts, names), passesDir, console.log);
-  if (args.includes('--list')) check.list();
+  const chosen = chooseParts(parts, names);
+  if (args.includes('--list')) for (const [name, command] of chosen) console.log(`${name.padEnd(16)}${command}`);
   else if (process.getuid?.() !== 0) throw new Error('real hosts need root: sudo npm run test:release');
-  else process.exitCode = check.run() ? 0 : 1;
+  else process.exitCode = runParts(chosen, installedPath(''), console.log) ? 0 : 1;
 }
 
 try {

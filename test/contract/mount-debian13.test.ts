@@ -44,5 +44,5 @@ describe.skipIf(lacksDebian13())("with Debian 13's mount", async () => {
     await controller.remove();
   });
 
-  await import('./volumes.test.ts');
+  await import('./quick/volumes.test.ts');
 });

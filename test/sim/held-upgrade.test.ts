@@ -1,6 +1,6 @@
 /**
  * What earlier releases hold becomes the running spec and a waiting one. The tests turn today's
- * records into those of such a release. `test/e2e/held-upgrade.test.ts` runs the real ones.
+ * records into those of such a release. `test/e2e/further/held-upgrade.test.ts` runs the real ones.
  */
 import { describe, expect, test, vi } from 'vitest';
 import type { Transaction } from '../../src/manager/store/port.ts';

@@ -264,12 +264,12 @@ const rows: Readonly<Record<string, Row>> = {
   noImage: {
     provoke: (p) => p.set('b', { image: undefined, build: '.' }),
     says: /has no image yet/,
-    outside: "--build needs a builder on the user's machine: test/integration/own-images.test.ts runs it",
+    outside: "--build needs a builder on the user's machine: test/integration/slow/own-images.test.ts runs it",
     remedy: (p) => p.set('b', { image: 'x' }),
   },
   missingBuild: {
     provoke(p) {
-      // These managers store no images. test/integration/own-images.test.ts pushes a real one.
+      // These managers store no images. test/integration/slow/own-images.test.ts pushes a real one.
       p.shell.pushedImages.push({ digest: 'sha256:1', names: ['app/b:1'], neededBy: [] });
       p.set('b', { image: 'app/b:2', build: '.' });
     },

@@ -1,4 +1,4 @@
-/** A backup that lacks a database in a bind mount has failed. `test/e2e/database-binds.test.ts` moves the files. */
+/** A backup that lacks a database in a bind mount has failed. `test/e2e/further/database-binds.test.ts` moves the files. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';

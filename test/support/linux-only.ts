@@ -12,7 +12,7 @@ export const linuxOnly: readonly string[] = [
   'src/worker/containerd/health/probe-output.test.ts',
   'src/worker/containerd/pause-guard.test.ts',
   'src/worker/logs/logs.test.ts',
-  'src/worker/network/dns/names-part.test.ts',
+  'src/worker/network/dns/slow/names-part.test.ts',
   'src/worker/storage/drafts.test.ts',
   'src/worker/storage/volumes.test.ts',
   'src/worker/system/files.test.ts',
@@ -20,14 +20,14 @@ export const linuxOnly: readonly string[] = [
   'test/integration/power-cut.test.ts',
   // They bind other loopback addresses than 127.0.0.1.
   'src/node/member/membership.test.ts',
-  'src/node/recovery/recovery.test.ts',
+  'src/node/recovery/slow/recovery.test.ts',
   'src/rpc/rpc.test.ts',
   'src/worker/network/dns/server.test.ts',
   'src/worker/network/host/port-claims.test.ts',
   // They write names of files that are not UTF-8.
   'src/node/copy/unpack.test.ts',
   'src/worker/storage/packed-files.properties.test.ts',
-  'src/worker/storage/unsearched-volumes.test.ts',
+  'src/worker/storage/slow/unsearched-volumes.test.ts',
   // They need /dev/full, setsid, GNU tar or dpkg.
   'src/api/containers/archive-check.test.ts',
   'src/api/containers/archive-check.properties.test.ts',

@@ -1,25 +1,17 @@
+import { relative } from 'node:path';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { findOwnLimitMs } from './time-limits.ts';
 
-/** Parts of the paths of long files. One of them that began last would leave the other workers idle. */
-const long = [
-  'test/apps/',
-  'test/releases/',
-  'test/sim/seeds',
-  'test/sim/shapes.',
-  'test/integration/dashboard.',
-  'test/contract/containerd.',
-  ...['backups', 'cluster', 'data-path', 'doctor', 'networks', 'ssh', 'upgrade', 'upgrade-at-once', 'week'].map(
-    (name) => `test/e2e/${name}.`,
-  ),
-];
-
+/**
+ * Starts the files with a time limit of their own first, since one that began last would leave the other
+ * workers idle. The rest follow in the order of the configuration's projects, and then by size.
+ */
 export class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const sorted = await super.sort(files);
-    return [...sorted.filter(isLong), ...sorted.filter((file) => !isLong(file))];
+    const { projects, config } = this.ctx;
+    const rank = ({ moduleId, project }: TestSpecification): number =>
+      projects.indexOf(project) + (findOwnLimitMs(relative(config.root, moduleId)) === undefined ? projects.length : 0);
+    const ranks = new Map(files.map((file) => [file, rank(file)]));
+    return (await super.sort(files)).toSorted((first, second) => (ranks.get(first) ?? 0) - (ranks.get(second) ?? 0));
   }
-}
-
-function isLong({ moduleId }: TestSpecification): boolean {
-  return long.some((part) => moduleId.includes(part));
 }

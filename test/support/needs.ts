@@ -1,5 +1,6 @@
 /** Which programs the demo and each test need, so that a missing package costs only its own tests. */
 import { findProgram } from '../../src/worker/system/programs.ts';
+import { toGlob } from './time-limits.ts';
 
 /** Without one of these, no test host runs a container. */
 export const neededForHosts: readonly string[] = [
@@ -45,5 +46,5 @@ export interface LeftOut {
 export function listLeftOut(): readonly LeftOut[] {
   return Object.entries(filesByProgram)
     .filter(([program]) => findProgram(program) === undefined)
-    .map(([program, names]) => ({ program, files: names.map((name) => `test/${name}.test.ts`) }));
+    .map(([program, names]) => ({ program, files: names.map((name) => toGlob(`test/${name}`)) }));
 }

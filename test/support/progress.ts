@@ -12,14 +12,10 @@ interface Passed {
   readonly seconds: number;
 }
 
-/** Lists the files that git does not ignore, committed or not. It writes nothing into `.git`. */
-export function listTree(root: string): readonly string[] {
+/** Hashes the files that git does not ignore, committed or not. It writes nothing into `.git`. */
+export function hashTree(root: string): string {
   const list = ['-c', 'safe.directory=*', 'ls-files', '-z', '--cached', '--others', '--exclude-standard'];
-  return execFileSync('git', list, { cwd: root, encoding: 'utf8' }).split('\0').filter(Boolean).sort();
-}
-
-/** Of a file's mode it takes only what git has, since two clones may have different umasks. */
-export function hashFiles(root: string, names: readonly string[]): string {
+  const names = execFileSync('git', list, { cwd: root, encoding: 'utf8' }).split('\0').filter(Boolean).sort();
   const hash = createHash('sha256');
   for (const name of names) {
     const path = join(root, name);
@@ -27,10 +23,6 @@ export function hashFiles(root: string, names: readonly string[]): string {
     if (stats?.isFile()) hash.update(`${name}\0${stats.mode & 0o100} ${stats.size}\0`).update(readFileSync(path));
   }
   return hash.digest('hex').slice(0, 16);
-}
-
-export function hashTree(root: string): string {
-  return hashFiles(root, listTree(root));
 }
 
 export function readPassed(record: string | undefined): readonly Passed[] {

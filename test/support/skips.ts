@@ -3,7 +3,6 @@ import type { Reporter, TestCase, TestModule } from 'vitest/node';
 import { findProgram, programs } from '../../src/worker/system/programs.ts';
 import { linuxOnly } from './linux-only.ts';
 import type { LeftOut } from './needs.ts';
-import { hasTier } from './tier.ts';
 
 /** The only tests that CI may skip on Debian. `project` is vitest's, and `title` a part of the test's. */
 const allowed: readonly { readonly project: string; readonly title: string; readonly reason: string }[] = [
@@ -41,7 +40,7 @@ export class Skips implements Reporter {
     this.#sayWhatIsLacking(skipped);
     const isCi = process.env['CI'] === 'true';
     if (isCi) judge(skipped, this.#isDebian);
-    const isQuick = !hasTier('rest') || modules.every(({ project }) => project.name === 'unit');
+    const isQuick = modules.every(({ project }) => /^(unit|quick)/.test(project.name));
     for (const { program, files } of this.#leftOut) {
       // `npm test` neither installs nor needs the peers.
       if (isQuick && programs.some(({ name, use }) => name === program && use === 'peer')) continue;
@@ -53,7 +52,7 @@ export class Skips implements Reporter {
   }
 
   #sayWhatIsLacking(skipped: readonly TestCase[]): void {
-    const count = skipped.filter((test) => !/unit|sim|isolated/.test(test.project.name)).length;
+    const count = skipped.filter((test) => !/unit|sim|slow/.test(test.project.name)).length;
     if (this.#lacking === undefined || count === 0) return;
     const event = process.env['npm_lifecycle_event'] ?? 'test';
     const command = event === 'test' ? 'npm test' : `npm run ${event}`;

@@ -1,5 +1,5 @@
 /** How long a test or a hook may take. The limits only end what hangs. */
-import { matchesGlob } from 'node:path';
+import { basename, dirname, matchesGlob } from 'node:path';
 import { isAll } from './tier.ts';
 
 const minuteMs = 60_000;
@@ -14,14 +14,17 @@ export const hangLimitsMs = {
 } as const;
 
 interface SlowFiles {
-  /** Globs without `.test.ts`. */
+  /** See {@link toGlob}. */
   readonly names: readonly string[];
   readonly minutes: number;
   /** With every case. By default the same. */
   readonly minutesInAll?: number;
 }
 
-/** The files in which one test or hook may need longer than usual on a crowded machine. The first match counts. */
+/**
+ * The files in which one test or hook may need longer than usual on a crowded machine. The first match counts.
+ * They also start first.
+ */
 export const slowFiles: readonly SlowFiles[] = [
   // One test repeats its work hundreds of times, or has hundreds of thousands of files.
   { names: ['test/contract/growth', 'test/e2e/{many-files,many-updates,yesterday}'], minutes: 10, minutesInAll: 60 },
@@ -46,7 +49,7 @@ export const slowFiles: readonly SlowFiles[] = [
   // One test plays many seeds.
   { names: ['packages/raft-ts/test/sim/seeds'], minutes: 15, minutesInAll: 60 },
   {
-    names: ['packages/raft-ts/test/fuzz/hostile', 'test/sim/{seeds-operator,silence,sim,slot-walk}'],
+    names: ['packages/raft-ts/test/fuzz/hostile', 'test/sim/{seeds-*,shapes,silence,sim,slot-walk}'],
     minutes: 10,
   },
   {
@@ -58,8 +61,9 @@ export const slowFiles: readonly SlowFiles[] = [
   { names: ['test/integration/crowd'], minutes: 15 },
 ];
 
+/** Turns `FOLDER/NAME` into a glob of that test, which may lie in a subfolder such as `quick`. */
 export function toGlob(name: string): string {
-  return `${name}.test.ts`;
+  return `${dirname(name)}/**/${basename(name)}.test.ts`;
 }
 
 /** Finds the limit of a slow file, by its path in the project. */

@@ -1,4 +1,4 @@
-/** What a real manager does not do on demand. test/integration/own-images.test.ts has the rest. */
+/** What a real manager does not do on demand. test/integration/slow/own-images.test.ts has the rest. */
 import { randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { expect, onTestFinished, test, vi } from 'vitest';

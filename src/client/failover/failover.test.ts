@@ -1,4 +1,4 @@
-/** Scripted managers. `test/integration/managers.test.ts` has real ones. */
+/** Scripted managers. `test/integration/slow/managers.test.ts` has real ones. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { describe, expect, type TestContext, test } from 'vitest';

@@ -1,4 +1,4 @@
-/** Plain folders. What needs a mount is in `test/contract/volumes.test.ts`. */
+/** Plain folders. What needs a mount is in `test/contract/quick/volumes.test.ts`. */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
