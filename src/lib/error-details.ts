@@ -8,6 +8,7 @@ const errorCodes = [
   'in_use_by_task', // ends when the task has stopped
   'unknown_endpoint', // the daemon is older than its client
   'manager_disk', // a manager's disk or log has held up the change
+  'outcome_unknown', // the leader or another peer was lost before it answered
   'pull_limit', // a registry limits the requests of this login or address
   'overtaken', // another deploy or a rollback has begun during this deploy
   'partial_backup', // nothing has begun; the request works without `whole`

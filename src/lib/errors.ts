@@ -70,6 +70,11 @@ export function outOfSequence(why = ''): ClusterError {
   return new ClusterError('conflict', `update out of sequence${why}`, { details: { code: 'out_of_sequence' } });
 }
 
+/** Makes the error for a call whose other end was lost after it may have done the work. */
+export function outcomeUnknown(message: string, cause?: unknown): ClusterError {
+  return new ClusterError('deadline', message, { cause, details: { code: 'outcome_unknown' } });
+}
+
 /**
  * Makes the error for a feature that is not supported. `thing` starts the message, and ends in its
  * verb: `image mounts are`.

@@ -3,7 +3,7 @@
  */
 import { Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { decodeDetails, detailsHeader, encodeDetails } from '../lib/error-details.ts';
-import { ClusterError, type ErrorKind, errorKinds, toClusterError } from '../lib/errors.ts';
+import { ClusterError, type ErrorKind, errorKinds, outcomeUnknown, toClusterError } from '../lib/errors.ts';
 
 const codes = {
   invalid: status.INVALID_ARGUMENT,
@@ -73,12 +73,14 @@ export function fromServiceError(error: Error, peer: string): ClusterError {
       cause: error,
     });
   }
-  if (kind !== 'unavailable') return new ClusterError(kind, details, { cause: error });
+  if (kind === 'deadline') return outcomeUnknown(`${peer} did not answer in time`, error);
+  const isBroken = kind === 'unavailable' || kind === 'cancelled' || details.startsWith('Received RST_STREAM');
+  if (!isBroken) return new ClusterError(kind, details, { cause: error });
   // A request that never left was not carried out; one that was under way when the connection broke
   // may have been.
   if (neverLeft.test(details)) {
     const reason = /Error: (.*?)\.? Resolution note/.exec(details)?.[1] ?? details;
     return new ClusterError('unavailable', `${peer} cannot be reached: ${reason}`, { cause: error });
   }
-  return new ClusterError('deadline', `${peer} went away before it answered`, { cause: error });
+  return outcomeUnknown(`${peer} went away before it answered`, error);
 }

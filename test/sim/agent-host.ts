@@ -118,6 +118,11 @@ export class AgentHost {
     return this.#attempts;
   }
 
+  /** The manager in the same daemon has learnt who leads. */
+  followLeader(leader: ManagerPeer | undefined): void {
+    this.#process?.agent.followLeader(leader);
+  }
+
   /** In a session, as far as the agent knows. */
   get connected(): boolean {
     return this.#process?.agent.connected() ?? false;
@@ -337,6 +342,8 @@ function guarded(executor: Executor, process: ProcessClock, stops: Stops, over: 
     discard: (taskId) => process.outside(() => executor.discard(taskId)),
     logs: (taskId, query, signal) => executor.logs(taskId, query, signal),
     exec: (taskId, options) => process.outside(() => executor.exec(taskId, options)),
+    attach: (taskId, options, gone) => process.outside(() => executor.attach(taskId, options, gone)),
+    copies: executor.copies,
     processes: (taskId) => process.outside(() => executor.processes(taskId)),
     usage: (taskId) => process.outside(() => executor.usage(taskId)),
     connect: (taskId, port) => process.outside(() => executor.connect(taskId, port)),

@@ -139,6 +139,7 @@ export class ManagerHost {
     this.#identity = { raftId: identity.raftId, members: identity.members, recoveredAt };
     raft.onFault((fault) => this.#world.fail(`${this.name} stopped: ${fault.message}`));
     raft.onLeadership((isLeader, leader) => {
+      this.agent?.followLeader(leader);
       this.#world.trace(
         `${this.name} ${isLeader ? `leads in term ${raft.status().term}` : `follows ${leader?.nodeId ?? 'nobody'}`}`,
       );

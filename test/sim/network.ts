@@ -4,7 +4,7 @@
  * cannot rely on an error to tell it that its client has failed.
  */
 import type { Clock } from '../../src/lib/clock.ts';
-import { ClusterError } from '../../src/lib/errors.ts';
+import { ClusterError, outcomeUnknown } from '../../src/lib/errors.ts';
 import { between, type Random } from '../../src/lib/random.ts';
 import type { Duplex } from '../../src/lib/stream.ts';
 import { type MemoryDuplexPair, memoryDuplex } from '../../src/lib/testing/memory-duplex.ts';
@@ -162,7 +162,7 @@ export class SimNetwork {
         if (this.#calls.delete(call)) settle();
       };
       const call: Call = { from, to, fail: (error) => finish(() => caller.enter(() => reject(error))) };
-      const cancel = caller.timer(callLimitMs, () => call.fail(new ClusterError('deadline', `${to} does not answer`)));
+      const cancel = caller.timer(callLimitMs, () => call.fail(outcomeUnknown(`${to} did not answer in time`)));
       this.#calls.add(call);
       const back = (settle: () => void) => {
         this.#clock.timer(this.delay(to, from), () => this.reaches(from, to) && finish(() => caller.enter(settle)));
@@ -210,7 +210,7 @@ export class SimNetwork {
 }
 
 function makeGoneError(server: string): ClusterError {
-  return new ClusterError('deadline', `${server} went away before it answered`);
+  return outcomeUnknown(`${server} went away before it answered`);
 }
 
 /** Messages are serialised, so the two ends share no objects. */

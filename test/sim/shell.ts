@@ -21,6 +21,8 @@ export class Shell {
   readonly dir = mkdtempSync(join(tmpdir(), 'tsc-sim-'));
   /** Called whenever a command begins a pause, as between two looks of a wait. */
   onPause?: () => void;
+  /** The manager that the user is logged in to. Absent: the leader. */
+  manager?: ManagerHost;
   /** What counts as pushed if the managers have no disk for images. */
   readonly pushedImages = [];
   readonly #world: World;
@@ -35,6 +37,7 @@ export class Shell {
 
   /** The leader, or else any manager that runs. */
   get host(): ManagerHost {
+    if (this.manager !== undefined) return this.manager;
     return this.#world.leader() ?? this.#world.managers.find(({ process }) => process) ?? expect.fail('none runs');
   }
 
@@ -48,6 +51,19 @@ export class Shell {
   /** `line` may begin with `tscluster`. Single quotes keep words together. */
   async run(line: string, stdin?: string, more = {}): Promise<CommandResult> {
     const words = (line.replace(/^tscluster /, '').match(/'[^']*'|\S+/g) ?? []).map((one) => one.replaceAll("'", ''));
+    const connect = async (endpoint) => {
+      const client = createClient(endpoint);
+      if (this.host.blobs === undefined) client.images.listOnManagers = async () => this.pushedImages;
+      return client;
+    };
+    return this.serve((path, clock) => {
+      const options = { env: { TSCLUSTER_HOST: `unix://${path}` }, cwd: this.dir, clock, stdin };
+      return runCommand(words, { ...options, createClient: connect, ...more });
+    });
+  }
+
+  /** Serves the API on a socket while a program runs, which takes its pauses from `clock`. */
+  async serve<T>(program: (path: string, clock: Clock) => Promise<T>): Promise<T> {
     const { name, process } = this.host;
     const [fake, path, waits] = [new FakeNode(), join(this.dir, 'api.sock'), new Set<unknown>()];
     const node = {
@@ -62,17 +78,12 @@ export class Shell {
       response.on('close', () => waits.delete(response));
     });
     await app.listen({ path });
-    let result: CommandResult | undefined;
-    const options = { env: { TSCLUSTER_HOST: `unix://${path}` }, cwd: this.dir, clock: this.#clock(waits), stdin };
-    const connect = async (endpoint) => {
-      const client = createClient(endpoint);
-      if (this.host.blobs === undefined) client.images.listOnManagers = async () => this.pushedImages;
-      return client;
-    };
-    void runCommand(words, { ...options, createClient: connect, ...more }).then((ended) => (result = ended));
+    let isOver = false;
+    const result = program(path, this.#clock(waits));
+    void Promise.allSettled([result]).then(() => (isOver = true));
     try {
       // The cluster's time passes only while the command waits for it, so a slow machine adds none.
-      while (result === undefined) await (waits.size > 0 ? this.#world.pass(20) : setImmediate());
+      while (!isOver) await (waits.size > 0 ? this.#world.pass(20) : setImmediate());
     } finally {
       await app.close();
     }

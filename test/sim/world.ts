@@ -64,6 +64,8 @@ export interface WorldOptions {
   readonly root?: Authority;
   /** The last agent runs in the daemon of the first manager, and has its name. */
   readonly hasAgentOnManager?: boolean;
+  /** The first agents run in the daemons of the managers, as on real hosts, and have their names. */
+  readonly hasAgentOnEachManager?: boolean;
   /** An operator of applications with data takes the place of the other users. */
   readonly hasOperator?: boolean;
   /** Only `DataOperator` acts, and its caller starts it. */
@@ -143,9 +145,14 @@ export class World {
     const countTo = (length: number) => Array.from({ length }, (_, at) => at + 1);
     this.managers = countTo(managers).map((number) => new ManagerHost(this, number));
     const shared = options.hasAgentOnManager === true ? this.managers[0] : undefined;
-    this.agents = countTo(agents).map((number) =>
-      number === agents && shared !== undefined ? new ManagerAgent(this, number, shared) : new AgentHost(this, number),
-    );
+    this.agents = countTo(agents).map((number) => {
+      const manager = options.hasAgentOnEachManager
+        ? this.managers[number - 1]
+        : number === agents
+          ? shared
+          : undefined;
+      return manager === undefined ? new AgentHost(this, number) : new ManagerAgent(this, number, manager);
+    });
     this.#agentLookup = new Map(this.agents.map((agent) => [agent.name, agent]));
     this.client = new Client(this, seed);
     this.faults = new Faults(this, seed);

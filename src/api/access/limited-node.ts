@@ -58,6 +58,7 @@ function limitManager(whole: ManagerBackend, accessId: string): ManagerBackend {
     // limited view.
     logs: (...args) => whole.logs(...args),
     openStream: (nodeId) => whole.openStream(nodeId),
+    awaitElection: () => whole.awaitElection(),
     assertFresh: () => whole.assertFresh(),
     problem: () => whole.problem(),
     members: () => whole.members(),

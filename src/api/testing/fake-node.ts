@@ -239,6 +239,7 @@ function backendOf(node: FakeNode): ManagerBackend {
   return {
     view: node.store.view,
     call: <M extends ControlMethod>(method: M, request: ControlRequest<M>) => control.call(method, request),
+    awaitElection: () => undefined,
     assertFresh() {
       if (!node.isFresh) throw new ClusterError('unavailable', 'The swarm does not have a leader.');
     },

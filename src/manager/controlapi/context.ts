@@ -44,11 +44,8 @@ export interface ControlApiOptions {
   readonly notifier?: { test(): Promise<readonly Receiver[]> } | undefined;
   /** Absent: this manager runs no restic. */
   readonly backups?: { begin(work: BackupWork): BackupJob; job(id: string, from: number): BackupJob } | undefined;
-  /**
-   * Sends a message to the node's agent. Returns false when the node has no session. Absent in
-   * tests without agents.
-   */
-  readonly sendTo?: (nodeId: string, message: ManagerMessage) => boolean;
+  /** See `Dispatcher.deliver`. Absent in tests without agents. */
+  readonly deliver?: (nodeId: string, message: ManagerMessage) => Promise<boolean>;
   /**
    * Asks a node about its volumes or images. Undefined: the node is not connected, or does not
    * answer.

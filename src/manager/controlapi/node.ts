@@ -116,8 +116,8 @@ export const removeNode: Handler<'node.remove'> = async ({ store }, request) => 
   return {};
 };
 
-export const openStream: Handler<'node.openStream'> = async ({ sendTo }, { id, streamId, addr }) => ({
-  isAsked: sendTo?.(id, { kind: 'streamOpen', id: streamId, addr }) === true,
+export const openStream: Handler<'node.openStream'> = async ({ deliver }, { id, streamId, addr }) => ({
+  isAsked: (await deliver?.(id, { kind: 'streamOpen', id: streamId, addr })) === true,
 });
 
 /** Removes the node, orphans its tasks and revokes its certificate. */

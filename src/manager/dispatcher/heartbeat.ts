@@ -1,5 +1,6 @@
 import { nodeGraceLabel } from '../../model/cluster/labels.ts';
 import { nanosToMs } from '../../model/defaults.ts';
+import { replyLimitMs } from '../../model/messages/node-request.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { DispatcherLimits } from './limits.ts';
 import type { RegisteredNode } from './registered-node.ts';
@@ -50,6 +51,15 @@ export class Heartbeats {
   periodMs(nodeId: string): number {
     const periodMs = heartbeatPeriodMs(this.#view, this.#limits);
     return nodeId === this.#leaderId ? Math.max(periodMs, ownPeriodMinMs) : periodMs;
+  }
+
+  /**
+   * Returns the silence within which a healthy agent notices that its session is dead, and has opened
+   * another. A longer grace that the cluster sets does not count: commands wait this long.
+   */
+  reconnectMs(): number {
+    const noticeMs = heartbeatPeriodMs(this.#view, this.#limits) * this.#limits.missedHeartbeats;
+    return Math.min(replyLimitMs, noticeMs + this.#limits.registerWindowMs / 2);
   }
 
   /**

@@ -1,6 +1,6 @@
 /** The errors of raft-ts as ClusterErrors. */
 import { NodeClosed, NotLeaderError, OutcomeUnknown, ProposalDropped, TransferFailed } from 'raft-ts';
-import { ClusterError } from '../../lib/errors.ts';
+import { ClusterError, outcomeUnknown } from '../../lib/errors.ts';
 import { noLeaderMessage } from '../consensus.ts';
 import { tooLarge } from '../store/codec.ts';
 
@@ -11,7 +11,7 @@ export const quorumLossMessage = "can't remove member from the raft: this would 
 export function fromRaft(error: unknown): unknown {
   if (error instanceof NotLeaderError) return new ClusterError('unavailable', noLeaderMessage, { cause: error });
   if (error instanceof ProposalDropped) return fromDropped(error);
-  if (error instanceof OutcomeUnknown) return new ClusterError('deadline', noLeaderMessage, { cause: error });
+  if (error instanceof OutcomeUnknown) return outcomeUnknown(noLeaderMessage, error);
   if (error instanceof NodeClosed) return new ClusterError('unavailable', 'this manager is stopping', { cause: error });
   if (error instanceof TransferFailed) {
     return new ClusterError('unavailable', 'no other manager took over the leadership in time', { cause: error });

@@ -33,7 +33,7 @@ import type { WithSpareRoom } from '../../worker/system/full-disk.ts';
 import { explainDamage } from '../recovery/disk-errors.ts';
 import { Backups } from '../recovery/state-files.ts';
 import { Autolock } from './autolock.ts';
-import { LocalManager } from './local-manager.ts';
+import { LocalManager, type LocalManagerOptions } from './local-manager.ts';
 import type { MemberIdentity } from './member-identity.ts';
 import { assertFree } from './system.ts';
 
@@ -59,6 +59,7 @@ export interface ManagerRoleOptions {
   readonly onFatal: (error: Error) => void;
   /** Called when this node's manager has lost the leadership. */
   readonly onDeposed: () => void;
+  readonly onLeader: LocalManagerOptions['onLeader'];
 }
 
 /** Writes the first objects of a new cluster. */

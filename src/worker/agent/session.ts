@@ -71,6 +71,10 @@ export class ManagerSession {
   #recoveredAt: number;
   #firstSession: string | undefined;
   #connection: Connection | undefined;
+  /** The leader that this node's manager has named, until it has welcomed the agent or failed. */
+  #leader: ManagerPeer | undefined;
+  /** Ends the pause between two attempts. */
+  #pause = new AbortController();
   #done: Promise<void> = Promise.resolve();
 
   constructor(options: SessionOptions) {
@@ -89,6 +93,7 @@ export class ManagerSession {
 
   async stop(): Promise<void> {
     this.#stopping.abort();
+    this.#pause.abort();
     this.#connection?.finish({});
     await this.#done;
   }
@@ -138,6 +143,18 @@ export class ManagerSession {
     this.#connection?.finish({ error: new ClusterError('cancelled', reason) });
   }
 
+  /**
+   * Goes to the leader that Raft has named on this node. Heartbeats would take seconds to show that
+   * the earlier leader is gone, and meanwhile no command could reach this node.
+   */
+  followLeader(leader: ManagerPeer | undefined): void {
+    const isThere = this.open && leader?.addr === this.#dialled;
+    this.#leader = isThere ? undefined : leader;
+    if (this.#leader === undefined) return;
+    if (this.#leader.addr !== this.#dialled) this.restart('another manager leads');
+    this.#pause.abort();
+  }
+
   async #run(): Promise<void> {
     const { clock, random } = this.#options;
     const { signal } = this.#stopping;
@@ -146,13 +163,16 @@ export class ManagerSession {
     let redirects = 0;
     const quietUntil = clock.monotonic() + electionGraceMs;
     while (!signal.aborted) {
-      const manager = target ?? this.#pick();
+      this.#pause = new AbortController();
+      const manager = this.#leader ?? target ?? this.#pick();
       const { end, welcomed } = await this.#attempt(manager);
       if (signal.aborted) return;
       if (end.removed === true) return this.#options.removed();
       target = undefined;
       if (welcomed) backoff.reset();
       const leader = end.redirect;
+      // A new leader sends agents away until it has read the store.
+      if (manager === this.#leader && (welcomed || leader !== null)) this.#leader = undefined;
       redirects = welcomed ? 0 : redirects;
       if (leader !== undefined && leader !== null && leader.addr !== manager?.addr && redirects < redirectsMax) {
         redirects += 1;
@@ -163,7 +183,7 @@ export class ManagerSession {
       if (manager !== undefined) this.#failures.set(manager.addr, ++this.#tries);
       const isFirstElection = !welcomed && leader !== undefined && clock.monotonic() < quietUntil;
       if (!isFirstElection) this.#explain(manager, { end, welcomed });
-      await sleep(clock, backoff.nextMs(), signal).catch(() => {});
+      await sleep(clock, backoff.nextMs(), this.#pause.signal).catch(() => backoff.reset());
     }
   }
 
@@ -174,7 +194,8 @@ export class ManagerSession {
     let peer: Peer | undefined;
     try {
       const host = await describe();
-      if (this.#stopping.signal.aborted) return { end: {}, welcomed: false };
+      const isOutdated = this.#leader !== undefined && this.#leader.addr !== manager.addr;
+      if (this.#stopping.signal.aborted || isOutdated) return { end: { redirect: null }, welcomed: false };
       const description = this.#completed(host); // no await from here until the certificate is shown
       this.#dialled = manager.addr;
       peer = dialer.dial(manager.addr);
