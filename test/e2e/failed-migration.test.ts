@@ -1,6 +1,6 @@
 /**
  * A failed migration blocks nothing and ships nothing: after today's deploy, and in a cluster that is
- * upgraded from 0.9.0 in that state, node by node. The containers say what they run.
+ * upgraded in that state while its managers run 0.9.0 and 0.10.0. The containers say what they run.
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,8 +13,7 @@ import { commitOf, connectPrevious, hasPreviousCommit, previousProgram } from '.
 type Client = Pick<Host, 'cli' | 'ok'>;
 
 let hosts: Hosts;
-let previous: string;
-/** It keeps 0.9.0 for longer. */
+/** It runs 0.9.0 until the upgrade. */
 let first: Host;
 let second: Host;
 /** The client of 0.9.0, on the first host. */
@@ -23,7 +22,10 @@ let old: Client;
 const getPath = (name: string) => join(hosts.dir, 'shared', name);
 const readNotes = () => readFileSync(getPath('notes'), 'utf8').split('\n').filter(Boolean);
 const ok = (client: Client, line: string, input?: string) => client.ok(line.split(' '), input);
-const startPrevious = (host: Host) => host.startEngine(process.execPath, [previous, 'daemon', ...host.daemonFlags]);
+
+async function startRelease(host: Host, release: '0.9.0' | '0.10.0'): Promise<void> {
+  await host.startEngine(process.execPath, [await previousProgram(commitOf[release]), 'daemon', ...host.daemonFlags]);
+}
 
 /** Returns `STACK RELEASE PASSWORD` for each site that has started since the last call. */
 function takeStarts(): readonly string[] {
@@ -95,14 +97,14 @@ async function expectRepairs(release: number, password: string): Promise<void> {
   expect(await ok(first, 'stack history --format {{.Outcome}} shop')).toMatch(/^failed/);
 }
 
-describe.skipIf(!hasPreviousCommit(commitOf['0.9.0']))('a site whose migration has failed', () => {
+describe.skipIf(!hasPreviousCommit(commitOf['0.10.0']))('a site whose migration has failed', () => {
   beforeAll(async () => {
     hosts = await Hosts.up({ prefix: 'fmg', network: '10.210.141', count: 2 });
     [first, second] = hosts.hosts;
-    [previous] = await Promise.all([previousProgram(commitOf['0.9.0']), serveLocalImages(hosts)]);
+    const [previous] = await Promise.all([previousProgram(commitOf['0.9.0']), serveLocalImages(hosts)]);
     old = connectPrevious(previous, first);
     mkdirSync(getPath(''));
-    await Promise.all(hosts.hosts.map(startPrevious));
+    await Promise.all(hosts.hosts.map((host) => startRelease(host, '0.9.0')));
     await formCluster(hosts, 2);
     await first.ok(beCalm);
     const failSecondRelease = async (stack: string) => {
@@ -116,50 +118,28 @@ describe.skipIf(!hasPreviousCommit(commitOf['0.9.0']))('a site whose migration h
   });
   afterAll(() => hosts?.down());
 
-  test('stays on its release beside 0.9.0, through a crash, a restart and a scaling', async () => {
+  test('stays on its release after the upgrade of what both releases have stored, also through a crash', async () => {
+    // 0.10.0 converts the holds provisionally. 0.9.0 ignores those records, and holds anew.
     await second.stop();
-    await second.start();
+    await startRelease(second, '0.10.0');
     await awaitNodes();
-    await passLead(second, () => startPrevious(first));
+    await passLead(second, () => startRelease(first, '0.9.0'));
+    await passLead(first, () => startRelease(second, '0.10.0'));
+    await expectExit(deploy(old, 'shop', 3), 1, 'shop_migrate');
+    await expectExit(old.cli('secret update -d shop_pw -'.split(' '), 'two'), 0, 'does not reach the tasks');
+
+    await Promise.all(hosts.hosts.map((host) => host.stop()));
+    await Promise.all(hosts.hosts.map((host) => host.start()));
+    await awaitNodes();
     expect(takeStarts()).toEqual([]);
     for (const host of hosts.hosts)
       for (const pid of (await containers(hosts, host)).values())
         if (readCommand(pid).startsWith('sleep')) process.kill(pid, 'SIGKILL');
     await until('both sites are back', async () => readNotes().length === 2 || undefined);
-    await ok(second, 'service restart shop_site');
-    await ok(second, 'service scale shop_site=2');
-    await ok(second, 'service scale shop_site=1');
-    expect(takeStarts()).toEqual(['blog 1 one', ...Array(3).fill('shop 1 one')]);
+    expect(takeStarts()).toEqual(['blog 1 one', 'shop 1 one']);
   });
 
-  test('takes a rollback there, and no deploy that would have to wait', async () => {
-    const readVersions = () => ok(second, 'service inspect --format {{.Spec}} shop_migrate shop_site');
-    const before = await readVersions();
-    for (const client of [second, old]) await expectExit(deploy(client, 'shop', 3), 1, 'upgrade tscluster on n1');
-    expect(await readVersions()).toBe(before);
-    await ok(second, 'stack rollback blog');
-  });
-
-  test('stays on it when 0.9.0 leads again, which reads all that was stored and holds anew', async () => {
-    await passLead(first, () => second.start());
-    expect(await ok(old, 'service ls')).toMatch(/blog_migrate .*cancelled/);
-    for (const line of ['stack history blog', 'stack history shop', 'service history shop_site']) await ok(old, line);
-    // Today's client exits by what this leader stores.
-    const shipBlog = async () => {
-      await ok(old, 'secret update blog_pw -', 'two');
-      unlock('blog', 3);
-      await expectExit(deploy(second, 'blog', 3), 0);
-    };
-    await Promise.all([shipBlog(), expectExit(deploy(second, 'shop', 3), 1, 'shop_migrate')]);
-    await expectExit(old.cli('secret update -d shop_pw -'.split(' '), 'two'), 0, 'does not reach the tasks');
-    expect(takeStarts()).toEqual(['blog 1 two', 'blog 3 two']);
-  });
-
-  test('gets a password and a restart after the upgrade, and stays on it when the migration passes', async () => {
-    await first.stop();
-    await first.start();
-    await awaitNodes();
-    expect(takeStarts()).toEqual([]);
+  test('gets a password and a restart, and stays on its release when the migration passes', async () => {
     await expectRepairs(3, 'two');
   });
 

@@ -3,13 +3,14 @@
  * records into those of such a release. `test/e2e/further/held-upgrade.test.ts` runs the real ones.
  */
 import { describe, expect, test, vi } from 'vitest';
+import { migrationCount } from '../../src/manager/legacy/migrate.ts';
 import type { Transaction } from '../../src/manager/store/port.ts';
 import { MemoryStore } from '../../src/manager/store/store.ts';
 import { keepRevision } from '../../src/manager/writes/revisions.ts';
-import { commonKinds, readableKinds, waitingUpdatesKind } from '../../src/model/kinds.ts';
 import { revisionsOf } from '../../src/model/releases/revisions.ts';
 import { respecced } from '../../src/model/releases/update.ts';
 import { withVersions } from '../../src/model/services/file-versions.ts';
+import { isUnreleased } from '../../src/model/services/next-spec.ts';
 import { putDependenciesFirst } from '../../src/releases/dependencies.ts';
 import { addRotation } from '../../src/releases/rotation.ts';
 import { completed, describeServer, describeShop, healthy, Rig } from './releases/rig.ts';
@@ -20,7 +21,7 @@ const { checkWaitingWrites } = waitingWrites;
 type Edit = (tx: Transaction) => void;
 
 /** The `convertedUpTo` that each leader of 0.9.0 stores, also after a later one has led. */
-const lastReleaseCount = 2;
+const heldCount = 2;
 const firstRelease = ['api:1', 'pg:1', 'web:1'];
 const secondRelease = { migrate: 'once:2', api: 'api:2', web: 'web:2' };
 
@@ -49,7 +50,7 @@ function changeService(tx: Transaction, key: string, change: object): void {
 }
 
 /** Stores what an earlier leader would leave, and lets today's take over before any loop sees it. */
-async function upgrade(rig: Rig, edit: Edit = storeHolds, convertedUpTo = lastReleaseCount): Promise<void> {
+async function upgrade(rig: Rig, edit: Edit = storeHolds, convertedUpTo = heldCount): Promise<void> {
   // An earlier release writes each spec before its turn, so that one commit is not judged.
   const check = vi.spyOn(waitingWrites, 'checkWaitingWrites').mockImplementation((world, events, view) => {
     if (events.some(({ table, after }) => table === 'cluster' && after.convertedUpTo === convertedUpTo))
@@ -60,22 +61,12 @@ async function upgrade(rig: Rig, edit: Edit = storeHolds, convertedUpTo = lastRe
     spy.mockRestore();
     return this.transact((tx) => {
       edit(tx);
-      const kinds = tx.cluster().kinds?.filter((kind) => kind !== waitingUpdatesKind);
+      const kinds = tx.cluster().kinds?.filter((kind) => kind !== 'waiting updates');
       tx.update('cluster', { ...tx.cluster(), kinds, convertedUpTo });
     });
   });
   await rig.changeLeader();
   await rig.settle();
-}
-
-function describeManager(tx: Transaction, reads: readonly string[]): void {
-  const node = tx.get('node', [...tx.list('node')].find(({ role }) => role === 'manager').id);
-  tx.update('node', { ...node, description: { ...node.description, hostname: 'old', reads } });
-}
-
-function storeBesideOldManager(tx: Transaction): void {
-  storeHolds(tx);
-  describeManager(tx, commonKinds);
 }
 
 function listContainers(rig: Rig): readonly string[] {
@@ -248,86 +239,47 @@ test('a service without replicas, which no hold has kept, gets the code of the l
   expect(await ok(rig, 'service scale shop_changed=1 shop_same=1')).toEqual(['changed:1', 'same:1']);
 });
 
-describe('beside a manager of 0.9.0', () => {
-  const upgradeManager = (rig: Rig) => rig.world.run(rig.store.transact((tx) => describeManager(tx, readableKinds())));
+describe('the provisional writes that 0.10.0 has made from holds', () => {
+  function markProvisional(tx: Transaction): void {
+    for (const service of [...tx.list('service')].filter(({ next }) => next !== undefined)) {
+      const { next, revision = 1, specVersion } = service;
+      const hold = { revision, specVersion, ignored: [], undone: next.after.map(({ name }) => name) };
+      const marked = { ...next, provisionalSince: tx.now };
+      tx.update('service', { ...service, ...(isUnreleased(service) && { hold }), next: marked });
+    }
+  }
 
-  test('a held service stays on its revision, and the way back ends with the last manager', async () => {
-    const rig = await openFailed();
-    await upgradeQuietly(rig, storeBesideOldManager);
-    const since = rig.transcript.length;
-    for (const { executor, programs } of rig.world.agents)
-      for (const id of executor.running())
-        if (programs.starts.get(id).task.serviceName === 'shop_web') executor.exit(id, 1);
-    await rig.world.pass(10_000);
-    await ok(rig, 'service restart shop_api');
-    await ok(rig, 'service scale shop_api=2');
-    expect(listStarts(rig, since)).toEqual(['web:1', 'api:1', 'api:1']);
-    expect(rig.store.view.cluster().kinds).not.toContain(waitingUpdatesKind);
-    upgradeManager(rig);
-    await rig.settle();
-    expect(rig.store.view.cluster().kinds).toContain(waitingUpdatesKind);
-    expect(await rig.deploy(secondRelease)).toMatchObject({ code: 0 });
-  });
-
-  test('a deploy that would wait writes nothing, and one that need not passes', async () => {
+  /** Begins a release with a new service, whose migration is still running. */
+  async function openUnderWay(): Promise<Rig> {
     const rig = await Rig.open(describeShop({}, true));
-    await upgrade(rig, storeBesideOldManager);
-    const expectRefusal = async (images: Record<string, string>) => {
-      const before = [...rig.store.view.list('service'), ...rig.store.view.list('secret')];
-      const { code, text } = await rig.deploy(images);
-      expect([code, text]).toEqual([1, expect.stringMatching(/would have to wait .* upgrade tscluster on old,/)]);
-      expect([...rig.store.view.list('service'), ...rig.store.view.list('secret')]).toEqual(before);
-    };
-    const unchanged = { db: 'pg:1', migrate: 'once:1', api: 'api:1', web: 'web:1' };
-    // A job runs again with each deploy, so the second and the third would wait too.
-    for (const images of [secondRelease, { api: 'api:2' }, { db: 'pg:2' }])
-      await expectRefusal({ ...unchanged, ...images });
     rig.services.added = describeServer('added:2', { depends_on: { migrate: completed } });
-    await expectRefusal({ ...unchanged, migrate: 'once:2' });
-    delete rig.services.added;
-    expect(await rig.deploy({ web: 'web:2' })).toMatchObject({ code: 0, started: ['once:2', 'web:2'] });
-    await ok(rig, 'stack restart shop');
-    expect(await ok(rig, 'stack rollback shop')).toEqual(['web:1']);
-    expect(rig.store.view.cluster().kinds ?? []).not.toContain(waitingUpdatesKind);
-  });
-
-  test('a rollback passes although its services depend on each other', async () => {
-    const rig = await Rig.open(describeShop({}, true));
-    expect(await rig.deploy(secondRelease)).toMatchObject({ code: 0 });
-    await upgrade(rig, storeBesideOldManager);
-    expect(await ok(rig, 'stack rollback shop')).toEqual(['api:1', 'web:1']);
-  });
-
-  test('a password of two services that depend on each other can be changed', async () => {
-    const rig = await openFailed();
-    await upgradeQuietly(rig, storeBesideOldManager);
-    expect(await ok(rig, 'secret update shop_pw -', 'second')).toEqual(['api:1', 'web:1']);
-  });
-
-  test.each(['stack rollback shop', 'the old file'])('%s repairs the stack, also under way', async (repair) => {
-    const rig = await Rig.open(describeShop({}, true));
     await rig.deploy({ ...secondRelease, migrate: 'long:2' }, '-d');
-    await upgrade(rig, storeBesideOldManager);
-    const first = { migrate: 'once:1', api: 'api:1', web: 'web:1' };
-    const { code, text } = await (repair.startsWith('stack') ? rig.run(repair) : rig.deploy(first));
-    expect(code, text).toBe(0);
-    upgradeManager(rig);
+    return rig;
+  }
+
+  test('are made in their turn if 0.10.0 has led last', async () => {
+    const rig = await openUnderWay();
+    await upgrade(rig, markProvisional, migrationCount);
+    expect(rig.listRunning()).toEqual(['api:1', 'long:2', 'pg:1', 'web:1']);
     await rig.world.pass(60_000);
-    expect(rig.listRunning()).toEqual(firstRelease);
+    expect(rig.listRunning()).toEqual(['added:2', 'api:2', 'pg:1', 'web:2']);
+    expect(await readHistory(rig)).toMatch(/^worked.*\nworked/);
   });
 
-  test('a write that 0.9.0 has ignored as leader is never made, and its deploy has not worked', async () => {
-    const rig = await Rig.open(describeShop({}, true));
-    await rig.deploy({ ...secondRelease, migrate: 'long:2' }, '-d');
-    await upgrade(rig, storeBesideOldManager);
+  test('are never made if 0.9.0 has ignored them as leader, also when the conversion is repeated', async () => {
+    const rig = await openUnderWay();
     await upgrade(rig, (tx) => {
+      markProvisional(tx);
       const [{ stackHistory, ...keeper }] = tx.servicesBy('history', 'shop');
       const deploys = stackHistory.deploys.map((one) => ({ ...one, outcome: { state: 'worked', services: [] } }));
       tx.update('service', { ...keeper, stackHistory: { ...stackHistory, deploys } });
     });
+    await upgrade(rig, () => {});
     await rig.world.pass(60_000);
     expect(rig.listRunning()).toEqual(firstRelease);
     expect(await readHistory(rig)).toMatch(/^failed.*\nworked/);
+    expect(await rig.deploy(secondRelease)).toMatchObject({ code: 0 });
+    expect(rig.listRunning()).toEqual(['added:2', 'api:2', 'pg:1', 'web:2']);
   });
 });
 

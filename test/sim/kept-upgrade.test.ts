@@ -6,7 +6,7 @@ import { listRemoved } from '../../src/model/volumes/removed.ts';
 import { makeScene, routed, site } from './kept-scene.ts';
 
 /** The `convertedUpTo` that each leader of 0.9.0 stores, also after a later one has led. */
-const lastReleaseCount = 2;
+const earlierCount = 2;
 /** What 0.9.0 has stored after a rollback from another image, and after scaling down to one. */
 const [otherImage, givenUp] = [{ filledBy: 'seeded:1' }, { unusedSince: 1 }];
 const seeded = { image: 'seeded:2', ...routed };
@@ -19,7 +19,7 @@ async function makeUpgrade() {
   const storeAsBefore = async (change: Partial<KeptVolume>) => {
     const stored = world.leader().process.store.transact((tx) => {
       forgetServices(tx, listRemoved(tx.cluster()));
-      tx.update('cluster', { ...tx.cluster(), convertedUpTo: lastReleaseCount });
+      tx.update('cluster', { ...tx.cluster(), convertedUpTo: earlierCount });
       for (const volume of tx.list('volume'))
         if (volume.keptFor) tx.update('volume', { ...volume, keptFor: { ...volume.keptFor, ...change } });
       for (const { mayKeep: _, lastSize: __, keptVolumes, ...service } of tx.list('service')) {
@@ -39,10 +39,7 @@ async function makeUpgrade() {
       const old = world.leader();
       old.crash();
       world.run(old.start());
-      await scene.waitFor(
-        'it is converted',
-        () => world.leader() && scene.view.cluster().convertedUpTo > lastReleaseCount,
-      );
+      await scene.waitFor('it is converted', () => world.leader() && scene.view.cluster().convertedUpTo > earlierCount);
       await world.pass(5_000);
     },
   };

@@ -13,8 +13,8 @@ export function groupForRequests<T>(services: readonly T[]): readonly (readonly 
 
 /**
  * Sends the request for a group. Undefined: the caller has to ask for each service, because there
- * is only one, the manager is of 0.9.0, or it has refused a service, which its own request names.
- * Throws if the answer was lost.
+ * is only one, or the leader has refused one, which its own request names. Throws if the answer was
+ * lost.
  */
 export async function tryTogether<T>(
   ids: readonly string[],

@@ -1,6 +1,6 @@
 /** The last step of `stack rm --volumes`. */
 
-import { detailsOf, isKind } from '../../lib/errors.ts';
+import { isKind } from '../../lib/errors.ts';
 import { listed } from '../../lib/listed.ts';
 import type { Context } from '../context.ts';
 import { createWarner } from '../output/warnings.ts';
@@ -27,10 +27,8 @@ export async function removeImages(ctx: Context, namespace: string, wait: Wait):
     for (const text of hasFound ? [...NodeWarnings, ...busy] : [])
       warn(`${text}. To remove the copies there, repeat this command later`);
   } catch (error) {
-    if (isKind(error, 'unimplemented') || detailsOf(error).code === 'unknown_endpoint')
-      warn(`pushed images named ${namespace}/… stay until you repeat this command after the managers' upgrade`);
     // A limited access finds nothing in another's stack.
-    else if (!isKind(error, 'not_found')) throw error;
+    if (!isKind(error, 'not_found')) throw error;
   }
   return hasFound;
 }

@@ -3,6 +3,7 @@ import { Pace } from '../../lib/pace.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
 import { quarantineMs } from '../../model/networks/network.ts';
+import { listResting } from '../../model/networks/resting.ts';
 import type { Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { settleStamps } from './future-timestamps.ts';
@@ -71,7 +72,7 @@ test('what a clock that was ahead has stamped counts from now on, and what is ri
   expect(view.get('task', 't2')).toMatchObject({ ...at, notBefore: now + delayMs, meta: { updatedAt: now } });
   expect(view.get('node', 't2')).toMatchObject({ drainedAt: now, status: { since: now } });
   expect(view.get('service', 't2')?.updateStatus?.startedAt).toBe(now);
-  expect(view.get('network', 't2')?.resting).toEqual({ '10.0.0.2': now + quarantineMs });
+  expect(listResting(view.get('network', 't2'))).toEqual([['10.0.0.2', now + quarantineMs]]);
   expect(view.cluster()?.restingPlaces?.['gone']?.until).toBe(now + quarantineMs);
 
   const { version } = view;

@@ -80,7 +80,7 @@ function settledNetwork(network: Network, now: number): Network {
   const [resting, limit] = [listResting(network), now + quarantineMs];
   if (resting.every(([, until]) => until <= limit)) return network;
   const settled = resting.map(([address, until]): Resting => [address, Math.min(until, limit)]);
-  return withResting(network, settled, 'list');
+  return withResting(network, settled);
 }
 
 function settledCluster(cluster: Cluster, now: number): Cluster {

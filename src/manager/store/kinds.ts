@@ -1,5 +1,5 @@
 import { assertWritable, newKindsOf } from '../../model/kinds.ts';
-import { forLastRelease } from '../../model/last-release.ts';
+import { listKindsForLastRelease } from '../../model/last-release.ts';
 import type { Change } from '../../model/view.ts';
 import type { Transaction } from './port.ts';
 
@@ -9,7 +9,7 @@ import type { Transaction } from './port.ts';
  */
 export function noteNewKinds(tx: Transaction, changes: readonly Change[]): boolean {
   const newKinds = newKindsOf(changes);
-  const used = [...new Set([...newKinds, ...changes.flatMap(forLastRelease.listKinds)])];
+  const used = [...new Set([...newKinds, ...changes.flatMap(listKindsForLastRelease)])];
   const cluster = used.length === 0 ? undefined : tx.cluster();
   const known = cluster?.kinds ?? [];
   const added = used.filter((kind) => !known.includes(kind));

@@ -1,7 +1,6 @@
 /** Stores, makes and fails the write that waits beside a service (`Service.next`). */
 
 import { defined } from '../../lib/defined.ts';
-import { assertMayWait } from '../../model/kinds.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { Service } from '../../model/objects.ts';
 import { noteScaling } from '../../model/releases/revisions.ts';
@@ -16,7 +15,7 @@ import { writeAddresses, writeRotation, writeSpec } from './service.ts';
 
 /**
  * Stores the write beside the service. Only its `auth` and `allow` are written at once, so that a
- * failed migration leaves no route open. Errors: `failed_precondition`, beside an older manager.
+ * failed migration leaves no route open.
  */
 export function queueWrite(
   tx: Transaction,
@@ -24,7 +23,6 @@ export function queueWrite(
   next: NextSpec,
   { by, step }: WriteRecords = next.records,
 ): void {
-  if (next.provisionalSince === undefined) assertMayWait(tx, service.spec.Name, next.after);
   const queued = { ...service, next };
   if (next.spec === undefined) return tx.update('service', queued);
   const records = defined({ by, step });

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
-import { commonKinds, readableKinds } from '../../model/kinds.ts';
 import { listResting } from '../../model/networks/resting.ts';
-import { nodeDraft, World } from '../orchestrator/testing/world.ts';
+import { World } from '../orchestrator/testing/world.ts';
 import { quarantineAddresses } from './quarantine.ts';
 
 async function openNetwork() {
@@ -17,12 +16,6 @@ async function openNetwork() {
         quarantineAddresses(tx, [{ networkId: 'web', addresses: [`${address}/16`] }]);
         return tx.measure();
       }),
-    putManager: (reads: readonly string[]) =>
-      store.transact((tx) => {
-        const node = nodeDraft('m');
-        const manager = { ...node, role: 'manager', description: { ...node.description, reads } } as const;
-        tx[tx.get('node', 'm') ? 'update' : 'create']('node', manager);
-      }),
   };
 }
 
@@ -37,14 +30,10 @@ test('the 200th freed address writes no more than the first, and a minute later 
   expect(listResting(get())).toEqual([['10.1.1.1', world.clock.time + 60_000]]);
 });
 
-test('a manager of 0.9.0 finds all resting addresses in its list, which still counts after its upgrade', async () => {
-  const { world, get, free, putManager } = await openNetwork();
+test('the list of resting addresses that an earlier release has stored still counts', async () => {
+  const { world, get, free } = await openNetwork();
   const until = world.clock.time + 60_000;
-  await free('10.1.0.2');
-  await putManager(commonKinds);
+  await world.store.transact((tx) => tx.update('network', { ...get(), resting: { '10.1.0.2': until } }));
   await free('10.1.0.3');
-  expect(get()?.resting).toEqual({ '10.1.0.2': until, '10.1.0.3': until });
-  await putManager(readableKinds());
-  await free('10.1.0.4');
-  expect([get()?.resting, listResting(get())]).toEqual([undefined, [2, 3, 4].map((at) => [`10.1.0.${at}`, until])]);
+  expect([get()?.resting, listResting(get())]).toEqual([undefined, [2, 3].map((at) => [`10.1.0.${at}`, until])]);
 });

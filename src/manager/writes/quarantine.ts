@@ -3,7 +3,6 @@
  * transaction stores the expiry (`resting`, `restingPlaces`), so later leaders honour it.
  */
 
-import { forLastRelease } from '../../model/last-release.ts';
 import { quarantineMs } from '../../model/networks/network.ts';
 import { listResting, type Resting, withResting } from '../../model/networks/resting.ts';
 import type { NetworkAddresses } from '../../model/objects.ts';
@@ -19,7 +18,7 @@ export function quarantineAddresses(tx: Transaction, freed: readonly NetworkAddr
     if (network === undefined || addresses.length === 0) continue;
     const still = listResting(network).filter(([, until]) => until > tx.now);
     const added = addresses.map((address): Resting => [withoutPrefix(address), tx.now + quarantineMs]);
-    tx.update('network', withResting(network, [...still, ...added], forLastRelease.chooseRestingForm(tx)));
+    tx.update('network', withResting(network, [...still, ...added]));
   }
 }
 

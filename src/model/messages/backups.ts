@@ -23,10 +23,7 @@ export interface EraseRequest {
   readonly force: boolean;
 }
 
-/**
- * The work that `backups.begin` takes. A leader of 0.9.0 would take another kind for a check, and
- * ignore another field, so other work has methods of its own.
- */
+/** The work that `backups.begin` takes. */
 export type BackupRequest =
   | { readonly kind: 'run' | 'check' }
   | {

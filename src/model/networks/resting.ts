@@ -16,13 +16,10 @@ export function listResting(network: Network | undefined): readonly Resting[] {
   ];
 }
 
-/** Returns the network with these resting addresses and no others, in the given form. */
-export function withResting(network: Network, resting: readonly Resting[], form: 'fields' | 'list'): Network {
+/** Returns the network with these resting addresses and no others. */
+export function withResting(network: Network, resting: readonly Resting[]): Network {
   const others = Object.entries(network).filter(([field]) => field !== 'resting' && !isRestingField(field));
-  const stored =
-    form === 'list'
-      ? [['resting', Object.fromEntries(resting)]]
-      : resting.map(([address, until]) => [prefix + address, until]);
+  const stored = resting.map(([address, until]) => [prefix + address, until]);
   return Object.fromEntries([...others, ...stored]);
 }
 

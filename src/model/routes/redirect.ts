@@ -4,9 +4,6 @@ import { quote } from '../../lib/text.ts';
 
 const urlCharsMax = 1_000;
 
-/** The kind of a redirect to more than a host. 0.9.0 reads a label with one as no routes. */
-export const redirectPathKind = 'redirects to a path or URL';
-
 export interface RedirectTarget {
   readonly host: string;
   /** Replaces the route's path, and has no last slash. Absent: the request keeps its whole path. */

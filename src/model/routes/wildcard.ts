@@ -6,9 +6,6 @@ import type { Route } from './route.ts';
 
 export const challengePort = 53;
 
-/** A leader of 0.9.0 would never order or renew the certificate of such a route. */
-export const orderedWildcardsKind = 'ordered wildcards';
-
 /** Tells a proxy to answer for a wildcard's challenge name. */
 export interface DnsChallenge {
   /** The text that the CA expects. Absent: no order has asked for one yet. */

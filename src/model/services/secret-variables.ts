@@ -15,9 +15,6 @@ const targetPrefix = '../env/';
 /** Linux starts no program with a longer `NAME=VALUE`. */
 const variableBytesMax = 128 * 1024 - 1;
 
-/** The name of this feature among the kinds that a node reads (`model/kinds.ts`). */
-export const secretVariablesKind = 'secrets as variables';
-
 /** Returns the variable that the target stands for, or undefined for a file. */
 export function variableOf(file: Pick<FileTarget, 'Name'> | undefined): string | undefined {
   return file?.Name.startsWith(targetPrefix) ? file.Name.slice(targetPrefix.length) : undefined;

@@ -6,9 +6,6 @@ import { isDisposablePath } from './disposable.ts';
 import { readKeptOrigin } from './kept.ts';
 import { oneNodeLabel } from './volume.ts';
 
-/** The kind of entry (`model/kinds.ts`). 0.9.0 would spread the replicas over the nodes. */
-export const oneNodeServicesKind = 'one-node label of services';
-
 /** Whether a volume's labels say that each node is meant to have its own folder of it. */
 export function deniesOneNode(labels: Labels | undefined): boolean {
   return labels?.[oneNodeLabel.name] === 'false';

@@ -30,7 +30,6 @@ export function settleSockets(
 }
 
 function lacksDocker({ nodes }: ClusterFacts): boolean {
-  // A manager of 0.9.0 does not say which nodes are managers.
   const managers = nodes.filter(({ IsManager }) => IsManager);
   return (
     managers.length > 0 &&

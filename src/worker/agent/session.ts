@@ -11,7 +11,6 @@ import type { Log } from '../../lib/log.ts';
 import { fraction, type Random } from '../../lib/random.ts';
 import type { Duplex } from '../../lib/stream.ts';
 import { readableKinds } from '../../model/kinds.ts';
-import { forLastRelease } from '../../model/last-release.ts';
 import type { AgentMessage, ManagerMessage, ManagerPeer } from '../../model/messages/assignment.ts';
 import type { TunnelReport } from '../../model/networks/data-path.ts';
 import type { NodeCertificate, NodeDescription } from '../../model/objects.ts';
@@ -133,7 +132,6 @@ export class ManagerSession {
     return {
       reads: readableKinds(),
       ...host,
-      ...forLastRelease.description,
       ...defined({ certificate }),
     };
   }

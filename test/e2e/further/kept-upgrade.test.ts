@@ -72,14 +72,12 @@ describe.skipIf(!hasPreviousCommit(release))('kept volumes of 0.9.0 on real host
     await old.ok(['service', 'stop', 'app_stopped']);
     await old.ok(['service', 'scale', 'app_none=0']);
 
-    for (const host of hosts.hosts.toReversed()) {
-      await host.stop();
-      await host.start();
-      await until(
-        'all are ready',
-        async () => (await nodeTable(manager)).every(({ status }) => status === 'Ready') || undefined,
-      );
-    }
+    for (const host of hosts.hosts) await host.stop();
+    for (const host of hosts.hosts.toReversed()) await host.start();
+    await until(
+      'all are ready',
+      async () => (await nodeTable(manager)).every(({ status }) => status === 'Ready') || undefined,
+    );
     const expectNotes = async () => {
       for (const key of keys)
         await eventually(() => sh(manager, `app_${key}`, `echo ${key}; cat /d/notes`)).toBe(`${key}\none\ntwo\n`);

@@ -446,9 +446,6 @@ describe('a limited access', () => {
       await ok(await world.give('new', false, { Stacks: ['new'], Allow: ['domain=shop.test'] }), 'route logs'),
     ).toBe('');
     for (const who of [admin, await world.give('reader', true)]) expect(await ok(who, 'route logs')).toContain(mark);
-    // A proxy of 0.9.0 ignores the services of a query.
-    answerAsNode(() => ({ kind: 'routeLog', log: logOf(ring, {}) }));
-    expect(await ok(ci, 'route logs')).toBe('');
   });
 
   test('reads the usage of its containers and services, and not that of others or of a host', async () => {

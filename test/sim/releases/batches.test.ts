@@ -162,10 +162,10 @@ describe('a rollback, an ordered stop and a removal of four services', () => {
     expect(await countWrites()).toEqual({ returnAll: 1, stopAll: 1, removeAll: 1, rollback: 0, act: 1, remove: 0 });
   });
 
-  test('ask a manager of 0.9.0 for each service', async () => {
+  test('ask for each service after a refusal', async () => {
     const counts = await countWrites(() => {
       for (const name of together)
-        vi.spyOn(ServicesClient.prototype, name).mockRejectedValue(new DaemonError(404, 'page not found'));
+        vi.spyOn(ServicesClient.prototype, name).mockRejectedValue(new DaemonError(400, 'one of them is refused'));
     });
     expect(counts).toMatchObject({ rollback: 3, act: 4, remove: 4 });
   });

@@ -68,8 +68,7 @@ export class PatientShell {
       createClient: async (endpoint) => {
         const client = createClient(endpoint);
         // These managers have no disk for images, so nobody has pushed one.
-        // 0.9.0, which plays with this shell too, has the second name.
-        Object.assign(client.images, { listOnManagers: async () => [], listKept: async () => [] });
+        Object.assign(client.images, { listOnManagers: async () => [] });
         // Events only bring a look forward, at a moment that would depend on this machine.
         return Object.assign(client, { events: () => [] });
       },

@@ -376,18 +376,6 @@ test('a repeat of a deploy that was rolled back still needs the service that it 
   });
 });
 
-test('against a manager of 0.9.0, whose history has no causes and no flags, the wait ends by itself', async () => {
-  const rig = await open();
-  const { listDeploys } = ServicesClient.prototype;
-  const spy = vi.spyOn(ServicesClient.prototype, 'listDeploys').mockImplementation(async function (stack) {
-    const deploys = await listDeploys.call(this, stack);
-    return deploys.map(({ Failures, IsOpen, IsUnstored, IsOvertaken, ...known }) => known);
-  });
-  onTestFinished(() => spy.mockRestore());
-  expect(await deploy(rig, describeServer('bad:1'))).toMatchObject({ code: 1 });
-  expect(await deploy(rig, describeServer('api:1'))).toMatchObject({ code: 0 });
-});
-
 test('a deploy replaces a waiting write whose turn comes between its plan and its step', async () => {
   const rig = await Rig.open(describeShop());
   rig.exits.long = [4_000, 0];

@@ -176,22 +176,3 @@ test('a removed stack comes back on its volume, also beside a new one', async ()
   app.write(using('one:/d', 'two:/e'));
   expect(await app.deploy()).toMatchObject({ code: 0 });
 });
-
-test.each<[string, Files, number]>([
-  ['another volume', using('two:/d'), 1],
-  ['another target', using('one:/e'), 1],
-  ['a volume below', using('one:/d', 'two:/d/e'), 1],
-  ['another name of the service', services({ b: { image: 'x' } }), 1],
-  ['a second volume', using('one:/d', 'two:/e'), 0],
-])('with a leader that does not judge data, only a changed mount stops a deploy: %s', async (_, second, code) => {
-  const app = await deployed(using('one:/d'), '');
-  const { checkPlan } = Client.prototype;
-  const spy = vi.spyOn(Client.prototype, 'checkPlan').mockImplementation(async function (this: Client, plan) {
-    const { left: _, ...known } = await checkPlan.call(this, plan);
-    return known;
-  });
-  onTestFinished(() => spy.mockRestore());
-  app.write(second);
-  expect(await app.deploy()).toMatchObject(says(code, code === 0 ? /^/ : /no answer from the leader/));
-  expect(await app.deploy('--leave-volume app_one app')).toMatchObject({ code: 0 });
-});

@@ -14,10 +14,7 @@ import { hasEndedBy, type TimeLimit, waitUntil } from '../../waiting.ts';
 /** Each read of the history looks at every service, so a large stack is polled less often. */
 const pollMs = 200;
 const pollMsPerService = 2;
-/**
- * How long the leader gets to store an outcome that is plain to see. One of 0.9.0 may never do so,
- * since it lacks some of the rules.
- */
+/** How long the leader gets to store an outcome that is plain to see. */
 const storeMs = 30_000;
 
 interface Subject {
@@ -102,7 +99,7 @@ export class StoredVerdict implements DeployJudge {
 
 function readState(deploy: ApiDeploy): DeployState {
   const { Outcome, Causes = [], Message = 'it has failed', Failures } = deploy;
-  // A leader of 0.9.0 gives only the first cause.
+  // A deploy that 0.9.0 has judged has a text only for its first cause.
   const failures =
     Failures ?? Causes.map((Service, at) => ({ Service, Message: at === 0 ? Message : 'it has failed' }));
   return {

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
 import { VirtualClock } from '../../../lib/testing/virtual-clock.ts';
-import { newKindsOf } from '../../../model/kinds.ts';
 import { routed, routeWorld } from '../../certificates/testing/world.ts';
 
 const world = () => routeWorld(new VirtualClock());
@@ -43,9 +42,4 @@ test('a rollback may bring the two together, and later updates pass', async () =
   await deploy('web', '*.a.example:81');
   await deploy('dns', 'd.example:81', publish());
   expect(view.serviceByName('dns').spec.EndpointSpec.Ports).toHaveLength(1);
-});
-
-test('only a wildcard that the cluster orders needs upgraded managers', () => {
-  const kindsOf = (routes: string) => newKindsOf([{ table: 'service', object: { spec: routed('web', routes) } }]);
-  expect([kindsOf(wild), kindsOf(`${wild},tls=internal a.example:80`)]).toEqual([['ordered wildcards'], []]);
 });

@@ -1,24 +1,22 @@
 /** Checks that the cluster can order the certificates of its wildcards. */
 
 import { invalid } from '../../../lib/errors.ts';
-import { assertWritable } from '../../../model/kinds.ts';
 import type { Service } from '../../../model/objects.ts';
 import { routesOf } from '../../../model/routes/routing.ts';
-import { challengePort, isOrderedWildcard, orderedWildcardsKind } from '../../../model/routes/wildcard.ts';
+import { challengePort, isOrderedWildcard } from '../../../model/routes/wildcard.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { hostIpOf, portKey, publishMode } from '../../../model/values/ports.ts';
 import type { ClusterView } from '../../../model/view.ts';
 
 /**
- * Refuses a new wildcard that a manager could not order. Also refuses a write that newly brings a
- * wildcard together with a published port 53, which would take the CA's queries from the proxies.
+ * Refuses a write that newly brings a wildcard together with a published port 53, which would take
+ * the CA's queries from the proxies.
  */
 export function checkWildcards(view: ClusterView, spec: ServiceSpec, before?: Service): void {
   const known = listWildcards(before?.spec);
   const added = listWildcards(spec).find((host) => !known.includes(host));
   const isPortNew = findChallengePort(spec) !== undefined && findChallengePort(before?.spec) === undefined;
   if (added === undefined && !isPortNew) return;
-  if (added !== undefined) assertWritable(view, orderedWildcardsKind, `route ${added}: `);
   const others = [...view.list('service')].filter(({ id }) => id !== before?.id).map((other) => other.spec);
   for (const other of [spec, ...others]) {
     refuseConflict(added, spec, other);

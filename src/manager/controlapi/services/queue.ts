@@ -7,7 +7,6 @@ import { defined } from '../../../lib/defined.ts';
 import { ClusterError } from '../../../lib/errors.ts';
 import { listed } from '../../../lib/listed.ts';
 import { sameCode, sameMode } from '../../../model/equal.ts';
-import { assertMayWait, mayWait } from '../../../model/kinds.ts';
 import { lookup } from '../../../model/lookup.ts';
 import type { ControlRequest } from '../../../model/messages/control.ts';
 import type { Service } from '../../../model/objects.ts';
@@ -161,7 +160,6 @@ function writeNew(tx: Transaction, service: Service, request: SpecRequest, isRel
   // it writes each spec at once.
   const isPlan = records.step?.Number === 0;
   if (after.length > 0) checkWaitingSize(spec, service.spec);
-  if (after.length > 0 && isPlan) assertMayWait(tx, spec.Name, after);
   if (after.length === 0 || isPlan) writeSpec(tx, isRelease ? omitNext(service) : service, spec, records);
   else queueWrite(tx, omitNext(service), { ...write, after });
 }
@@ -178,7 +176,6 @@ function listAwaitedChanges(
   request: SpecRequest,
   isRelease: boolean,
 ): readonly AwaitedChange[] {
-  if (!isRelease && !mayWait(tx)) return [];
   const open = listOpenChanges(tx, service, write, (dependency, { state }) =>
     isRun(dependency) ? isRelease : state === 'underway' || isInDeploy(dependency.service, service, write),
   );

@@ -1,7 +1,7 @@
 /**
  * Up to 0.9.0, new code that had to wait was written into the spec at once, and its tasks were held
  * back (`records.ts`). This gives such a service the spec that runs, and makes the held one a
- * waiting write. It runs again whenever 0.9.0 has led, which stores new holds.
+ * waiting write.
  */
 
 import { defined } from '../../../lib/defined.ts';
@@ -19,7 +19,7 @@ import { noteChange } from '../../../releases/next.ts';
 import { listRotated } from '../../../releases/rotation.ts';
 import type { Store, Transaction } from '../../store/port.ts';
 import { collectHeldCode, type HeldCode } from './find.ts';
-import { settleIgnored, storeProvisional } from './provisional.ts';
+import { settleIgnored } from './provisional.ts';
 import { findStackHistory, omitHold } from './records.ts';
 import { dropUnmigrated, rewindService } from './rewind.ts';
 
@@ -38,7 +38,7 @@ export async function convertHolds(store: Store): Promise<void> {
     [...view.list('service')].filter(({ deployPoints }) => deployPoints !== undefined),
     dropUnmigrated,
   );
-  const ended = [...view.list('service')].filter((service) => 'hold' in service && service.next === undefined);
+  const ended = [...view.list('service')].filter((service) => 'hold' in service);
   await store.batch(ended, (tx, { id }) => tx.update('service', omitHold(lookup(tx, 'service', id))));
 }
 
@@ -65,7 +65,7 @@ function convertService(tx: Transaction, code: HeldCode, held: ReadonlyMap<strin
   };
   if (runs === undefined) tx.update('service', service);
   else rewindService(tx, noteWaitingStep(service, runs, step), runs);
-  storeProvisional(tx, lookup(tx, 'service', service.id), next);
+  tx.update('service', { ...lookup(tx, 'service', service.id), next });
 }
 
 /** Describes a dependency as it will be after its own conversion. */

@@ -8,6 +8,7 @@ import { findCancellation, readSettings } from '../../../model/releases/cancella
 import type { StackHistory } from '../../../model/releases/deploy-record.ts';
 import { findHistory } from '../../../model/releases/deploys.ts';
 import { stackLabel } from '../../../model/services/labels.ts';
+import type { NextSpec } from '../../../model/services/service.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { hasBegun, listTasks } from '../../../releases/change.ts';
@@ -30,6 +31,8 @@ export interface Hold {
 
 export interface OldService extends Service {
   readonly hold?: Hold;
+  /** `provisionalSince`: when 0.10.0 made the write from a hold, beside a manager of 0.9.0. */
+  readonly next?: NextSpec & { readonly provisionalSince?: number };
 }
 
 /** The code of one dependant of a cancelled migration. */
@@ -42,7 +45,7 @@ interface AllowedCode {
   readonly Settings: Readonly<Record<string, string>>;
 }
 
-interface OldCancellation extends Cancellation {
+export interface OldCancellation extends Cancellation {
   /** The code that may run without the migration. */
   readonly Kept?: readonly AllowedCode[];
 }
