@@ -6,7 +6,6 @@
 
 import type { FastifyRequest } from 'fastify';
 import { sameMode, sameService } from '../../model/equal.ts';
-import type { ApiService } from '../../model/messages/api-types.ts';
 import { readsQueueHeader } from '../../model/messages/service-write.ts';
 import type { Service } from '../../model/objects.ts';
 import { isSameRelease, withRestart } from '../../model/releases/update.ts';
@@ -73,17 +72,6 @@ export function presentToWriter(request: FastifyRequest, seen: Service): Service
   // The client ends its wait when as many new tasks run as the spec asks for, even if that is none.
   const asksForNone = isWaiting(seen) && spec.Mode.Replicated?.Replicas === 0;
   return asksForNone ? { ...seen, spec: { ...spec, Mode: { Replicated: { Replicas: 1 } } } } : seen;
-}
-
-/** Leaves out what would end the reader's wait, but concerns the spec that it is not shown. */
-export function presentStatus(
-  status: ApiService['ServiceStatus'],
-  service: Service,
-  reader: Reader,
-): ApiService['ServiceStatus'] {
-  if (status === undefined || !outdatesTasks(service, reader)) return status;
-  const { Verdict: _, IsSetAside: __, ...rest } = status;
-  return rest;
 }
 
 /** Whether none of the service's tasks has the spec that the reader has posted. */

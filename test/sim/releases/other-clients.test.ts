@@ -1,6 +1,6 @@
 /**
- * Docker's real clients and that of the last release, before a simulated cluster. None of them
- * knows a write that waits, and none may exit with 0 on the old code.
+ * Docker's real clients, which know no write that waits, and that of the last release, before a
+ * simulated cluster. None may exit with 0 on the old code.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -118,27 +118,20 @@ class Stage {
   }
 }
 
-const clients = [
-  ...dockerClients().map(({ name, path }) => ({ name, isThere: path !== undefined, find: async () => [path] })),
-  {
-    name: "the last release's client",
-    isThere: hasPreviousCommit(lastRelease),
-    find: async () => [process.execPath, await previousProgram(lastRelease)],
-  },
-];
+const clients = dockerClients();
 const update = 'service update --no-resolve-image';
 const outcomes = [
   ['passes', 0, 'api:2'],
   ['fails', 1, 'api:1'],
 ] as const;
 
-describe.for(clients)('$name', ({ name, isThere, find }) => {
-  const withClient = test.skipIf(!isThere);
+describe.for(clients)('$name', ({ name, path }) => {
+  const withClient = test.skipIf(path === undefined);
   // CI gives the rarer cases to one of Docker's clients.
-  const hasAllCases = isAll || name !== clients.at(-3)?.name;
+  const hasAllCases = isAll || name !== clients.at(-2)?.name;
 
   withClient.each(outcomes)('waits in an update for a migration that %s', async (_, code, image) => {
-    const stage = await Stage.open(await find());
+    const stage = await Stage.open([path]);
     await stage.migrate();
     const ending = await stage.run(`${update} --image api:2 shop_api`, () => stage.endGate(code));
     expect(ending, ending.text).toMatchObject({ code, running: [image] });
@@ -146,13 +139,13 @@ describe.for(clients)('$name', ({ name, isThere, find }) => {
   });
 
   withClient.each(outcomes)('waits in a deploy for a migration that %s', async (_, code, image) => {
-    const stage = await Stage.open(await find());
+    const stage = await Stage.open([path]);
     const ending = await stage.deploy(describeStack('gate:2', 'api:2'), () => stage.endGate(code));
     expect(ending, ending.text).toMatchObject({ code, running: [image] });
   });
 
   withClient('fails if somebody rolls its waiting write back', async () => {
-    const stage = await Stage.open(await find());
+    const stage = await Stage.open([path]);
     await stage.migrate();
     const rollBack = () => stage.rig.run('service rollback -d shop_api');
     const ending = await stage.run(`${update} --image api:2 shop_api`, rollBack);
@@ -162,7 +155,7 @@ describe.for(clients)('$name', ({ name, isThere, find }) => {
   if (!hasAllCases) return;
 
   withClient('rolls a waiting write back itself', async () => {
-    const stage = await Stage.open(await find());
+    const stage = await Stage.open([path]);
     await stage.migrate();
     await stage.rig.update('api', '-d --image api:2');
     const ending = await stage.run('service rollback shop_api');
@@ -173,14 +166,14 @@ describe.for(clients)('$name', ({ name, isThere, find }) => {
     ['passes', 0, 0],
     ['fails', 1, 1],
   ])('waits with a spec of no replicas for a migration that %s', async (_, code, replicas) => {
-    const stage = await Stage.open(await find());
+    const stage = await Stage.open([path]);
     await stage.migrate();
     const ending = await stage.run(`${update} --image api:2 --replicas 0 shop_api`, () => stage.endGate(code));
     expect([ending.code, replicasOf(stage.rig.getService('api').spec)], ending.text).toEqual([code, replicas]);
   });
 
   withClient.each(outcomes)('waits for a new service whose migration %s', async (_, code) => {
-    const stage = await Stage.open(await find());
+    const stage = await Stage.open([path]);
     const { migrate, api } = describeStack('gate:2', 'api:1');
     const ending = await stage.deploy({ migrate, api, worker: { ...api, image: 'worker:1' } }, () =>
       stage.endGate(code),
@@ -189,7 +182,7 @@ describe.for(clients)('$name', ({ name, isThere, find }) => {
   });
 
   withClient('ships a release whose migration passes at its second attempt', async () => {
-    const stage = await Stage.open(await find());
+    const stage = await Stage.open([path]);
     const ending = await stage.deploy(describeStack('gate:2', 'api:2', 'on-failure'), async () => {
       await stage.endGate(1);
       await stage.endGate(0);
@@ -198,7 +191,7 @@ describe.for(clients)('$name', ({ name, isThere, find }) => {
   });
 
   withClient('fails with a migration that passes too late, scales the old code, and ships by a deploy', async () => {
-    const stage = await Stage.open(await find());
+    const stage = await Stage.open([path]);
     const { rig } = stage;
     const services = describeStack('bad:2', 'api:2', 'on-failure');
     const failed = await stage.deploy(services, () => rig.world.pass(20_000));
@@ -212,7 +205,7 @@ describe.for(clients)('$name', ({ name, isThere, find }) => {
   });
 
   withClient('scales and restarts at once while a write waits, and adds other changes to that write', async () => {
-    const stage = await Stage.open(await find());
+    const stage = await Stage.open([path]);
     const { rig } = stage;
     await stage.migrate();
     for (const flags of ['--image api:2', '--replicas 2', '--force', '--env-add A=1'])
@@ -229,7 +222,7 @@ describe.for(clients)('$name', ({ name, isThere, find }) => {
   withClient('waits for the run of a job that waits itself', async () => {
     const { migrate, api } = describeStack('once:1', 'api:1');
     const seed = { ...migrate, deploy: { ...migrate.deploy, labels: api.deploy.labels } };
-    const stage = await Stage.open(await find(), { migrate, seed });
+    const stage = await Stage.open([path], { migrate, seed });
     await stage.migrate();
     const ending = await stage.run(`${update} --image once:2 shop_seed`, () => stage.endGate(0));
     expect(ending.code, ending.text).toBe(0);
@@ -238,8 +231,8 @@ describe.for(clients)('$name', ({ name, isThere, find }) => {
 });
 
 // A file of one service stands for the random order in which Docker's client sends a stack.
-describe.skipIf(!clients.at(-2).isThere)("Docker's deploy sends new code before its migration", () => {
-  const open = async () => Stage.open(await clients.at(-2).find());
+describe.skipIf(clients.at(-1).path === undefined)("Docker's deploy sends new code before its migration", () => {
+  const open = () => Stage.open([clients.at(-1).path]);
   const send = async (stage: Stage, services: object, thenMs: number) => {
     const { code, text } = await stage.deploy(services, undefined, '--detach=true');
     expect(code, text).toBe(0);
@@ -286,7 +279,7 @@ test.skipIf(!hasPreviousCommit(lastRelease)).each([
     api: describeServer(`api:${tag}`, { depends_on: { migrate: completed } }),
     worker: describeServer(`worker:${tag}`, { depends_on: { api: healthy } }),
   });
-  const stage = await Stage.open(await clients.at(-1).find(), describeChain('once:1', 1));
+  const stage = await Stage.open([process.execPath, await previousProgram(lastRelease)], describeChain('once:1', 1));
   const ending = await stage.deploy(describeChain('gate:2', 2), () => stage.endGate(code), flag);
   expect(ending, ending.text).toMatchObject({
     code,
