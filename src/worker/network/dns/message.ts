@@ -1,9 +1,9 @@
 /**
- * DNS messages (RFC 1035, EDNS of RFC 6891) as far as this server needs them. dns-packet decodes
- * queries once their shape is known to be harmless. Answers are written here: they repeat the
- * question byte by byte and point to its name, so 60 addresses fit into one packet.
+ * DNS messages (RFC 1035, EDNS of RFC 6891) as far as this server needs them. Of a query it reads
+ * the question and the head of the OPT record, and skips all data of records, which may be costly to
+ * decode. Answers repeat the question byte by byte and point to its name, so 60 addresses fit into
+ * one packet.
  */
-import { decode } from 'dns-packet';
 import { parseAddress } from '../../../model/values/ip.ts';
 
 export const rcode = {
@@ -22,6 +22,8 @@ const classInternet = 1;
 const optType = 41;
 
 const headerBytes = 12;
+const recordHeadBytes = 10;
+const nameBytesMax = 255;
 /**
  * UDP size limits: without EDNS, and the cap with EDNS that avoids fragments (DNS flag day 2020).
  */
@@ -33,6 +35,8 @@ export const messageBytesMax = 65_535;
 
 const flag = { response: 0x8000, authoritative: 0x0400, truncated: 0x0200, recursionWanted: 0x0100, recursion: 0x0080 };
 const checkingDisabled = 0x0010;
+/** Among the flags of the OPT record. */
+const dnssecOk = 0x8000;
 
 export interface Query {
   readonly id: number;
@@ -58,50 +62,66 @@ export function readQuery(packet: Buffer): Query | Unreadable {
   if (packet.length < headerBytes || (packet.readUInt16BE(2) & flag.response) !== 0) return { refuse: 'drop' };
   const flags = packet.readUInt16BE(2);
   if (((flags >> 11) & 0xf) !== 0) return { refuse: rcode.unsupported };
-  const [questions, answers, authorities, additionals] = [4, 6, 8, 10].map((at) => packet.readUInt16BE(at));
-  const isPlain = questions === 1 && answers === 0 && authorities === 0 && (additionals ?? 0) <= 2;
+  const [questions, answers, authorities, additionals = 0] = [4, 6, 8, 10].map((at) => packet.readUInt16BE(at));
+  const isPlain = questions === 1 && answers === 0 && authorities === 0 && additionals <= 2;
   if (!isPlain || packet.length > queryBytesMax) return { refuse: rcode.format };
-  try {
-    return decoded(packet, flags);
-  } catch {
-    // dns-packet throws errors of all kinds.
-    return { refuse: rcode.format };
-  }
-}
-
-function decoded(packet: Buffer, flags: number): Query | Unreadable {
-  const end = questionEnd(packet);
-  if (end === undefined) return { refuse: rcode.format };
-  const { questions, additionals } = decode(packet);
-  const options = (additionals ?? []).filter((record) => record.type === 'OPT');
-  const [opt] = options;
-  if (options.length > 1) return { refuse: rcode.format };
-  const base: Query = {
+  const name = readName(packet, headerBytes);
+  // The question's name is the packet's first, so it cannot be compressed.
+  if (name === undefined || name.isCompressed || name.end + 4 > packet.length) return { refuse: rcode.format };
+  const end = name.end + 4;
+  const options = listRecordHeads(packet, end, additionals)?.filter((head) => head.readUInt16BE(0) === optType);
+  if (options === undefined || options.length > 1) return { refuse: rcode.format };
+  const query: Query = {
     id: packet.readUInt16BE(0),
     flags,
-    name: questions?.[0]?.name ?? '',
+    name: name.labels.join('.') || '.',
     type: packet.readUInt16BE(end - 4),
     isInternet: packet.readUInt16BE(end - 2) === classInternet,
     question: packet.subarray(headerBytes, end),
     udpBytes: plainBytes,
   };
-  if (opt === undefined || opt.type !== 'OPT') return base;
-  const udpBytes = Math.min(Math.max(opt.udpPayloadSize, plainBytes), udpBytesMax);
-  return { ...base, udpBytes, edns: { version: opt.ednsVersion, wantsDnssec: opt.flag_do } };
+  const [opt] = options;
+  if (opt === undefined) return query;
+  const udpBytes = Math.min(Math.max(opt.readUInt16BE(2), plainBytes), udpBytesMax);
+  return { ...query, udpBytes, edns: { version: opt.readUInt8(5), wantsDnssec: (opt.readUInt16BE(6) & dnssecOk) > 0 } };
+}
+
+interface Name {
+  readonly labels: readonly string[];
+  /** The offset after the name. */
+  readonly end: number;
+  /** Whether a pointer to further labels ends the name. */
+  readonly isCompressed: boolean;
+}
+
+/** Reads the name at this offset, and follows no pointer. Undefined: the name is malformed. */
+function readName(packet: Buffer, start: number): Name | undefined {
+  const labels: string[] = [];
+  for (let at = start; at < packet.length && at - start < nameBytesMax;) {
+    const length = packet.readUInt8(at);
+    if (length === 0) return { labels, end: at + 1, isCompressed: false };
+    if (length > 63) return length >= 0xc0 ? { labels, end: at + 2, isCompressed: true } : undefined;
+    labels.push(packet.toString('utf8', at + 1, at + 1 + length));
+    at += length + 1;
+  }
+  return undefined;
 }
 
 /**
- * Finds the offset at which the question ends. The question's name is the packet's first, so it
- * cannot be compressed.
+ * Lists the fixed fields of `count` records: type, class, TTL and the length of the data.
+ * Undefined: a record is malformed or cut off.
  */
-function questionEnd(packet: Buffer): number | undefined {
-  let at = headerBytes;
-  for (let length = packet[at]; length !== 0; length = packet[at]) {
-    if (length === undefined || length > 63) return undefined;
-    at += length + 1;
+function listRecordHeads(packet: Buffer, start: number, count: number): readonly Buffer[] | undefined {
+  const heads: Buffer[] = [];
+  for (let at = start; heads.length < count;) {
+    const name = readName(packet, at);
+    if (name === undefined || name.end + recordHeadBytes > packet.length) return undefined;
+    const head = packet.subarray(name.end, name.end + recordHeadBytes);
+    at = name.end + recordHeadBytes + head.readUInt16BE(8);
+    if (at > packet.length) return undefined;
+    heads.push(head);
   }
-  const end = at + 5;
-  return end <= packet.length && at - headerBytes < 255 ? end : undefined;
+  return heads;
 }
 
 export interface Reply {
@@ -233,6 +253,6 @@ function optBytesOf(code: Rcode, wantsDnssec: boolean): Buffer {
   opt.writeUInt16BE(optType, 1);
   opt.writeUInt16BE(udpBytesMax, 3);
   opt.writeUInt8(code >> 4, 5);
-  opt.writeUInt16BE(wantsDnssec ? 0x8000 : 0, 7);
+  opt.writeUInt16BE(wantsDnssec ? dnssecOk : 0, 7);
   return opt;
 }
