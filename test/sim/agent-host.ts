@@ -63,6 +63,8 @@ export class AgentHost {
   /** The release that the daemon reports from its next start on. */
   version = memoryDescription.engine.version;
   #attempts = 0;
+  #busyTasks: readonly string[] = [];
+  #onBusyTasks = () => {};
   /** A power cut aborts it, which also ends the runtime's preparations. */
   #power = new AbortController();
   #process: { readonly clock: ProcessClock; readonly agent: Agent; stopped?: Promise<unknown> } | undefined;
@@ -159,8 +161,8 @@ export class AgentHost {
         routeAnswers: this.routeAnswers,
         routeProxy: this.accepting && {
           accepting: async () => this.accepting(),
-          busyTasks: () => [],
-          onBusyTasks: () => {},
+          busyTasks: () => this.#busyTasks,
+          onBusyTasks: (handle) => void (this.#onBusyTasks = () => clock.enter(handle)),
           announceShutdown: async () => {},
         },
       },
@@ -213,6 +215,12 @@ export class AgentHost {
     successor.volumes.hasRsync = this.volumes.hasRsync;
     for (const path of this.volumes.paths) successor.volumes.paths.add(path);
     return successor;
+  }
+
+  /** Sets the tasks to which the node's proxy has open requests. It needs `accepting`. */
+  setBusyTasks(taskIds: readonly string[]): void {
+    this.#busyTasks = taskIds;
+    this.#onBusyTasks();
   }
 
   slowDisk(slow: boolean): void {

@@ -72,6 +72,15 @@ export class Updates {
     this.#loop.trigger();
   }
 
+  /**
+   * Has a node answered that begins its session amid a shutdown. No commit may follow, since the
+   * store can have its description from an earlier session.
+   */
+  resumeHalt(nodeId: string): void {
+    this.#changedNodes.add(nodeId);
+    this.#loop.trigger();
+  }
+
   #record({ events }: CommitEvent): void {
     for (const event of events) this.#mark(event);
     if (this.#changedNodes.size > 0 || this.#managersChanged || this.#networksChanged) this.#loop.trigger();

@@ -36,7 +36,11 @@ const withdrawalLimitMs = 12_000;
 const withdrawalLeadMs = 15_000;
 /** How long a task may wait for its withdrawal even though its signal is overdue. */
 const withdrawalMsMin = 5_000;
-const answerLimitMs = 3_000;
+/** How long after the end of a session a new leader is expected. */
+const electionLimitMs = 10_000;
+const electionPollMs = 100;
+/** How long the leader may take for an answer, with an election before it. */
+const answerLimitMs = 3_000 + electionLimitMs;
 /** The leader ends the session of a node that keeps describing itself more often than this. */
 const describeEveryMs = 1_000;
 
@@ -54,7 +58,8 @@ export class Halt {
   #routedIds: ReadonlySet<string> | undefined;
   /** Set once the node gives up all its traffic. Resolves when balancers have had their time. */
   #closed: Promise<void> | undefined;
-  #sessionEnds = 0;
+  /** When the last session ended, by the monotonic clock. */
+  #sessionEndedAt = Number.NEGATIVE_INFINITY;
   #beganAt = 0;
   #done: Promise<void> | undefined;
 
@@ -96,9 +101,9 @@ export class Halt {
     this.#news.notify();
   }
 
-  /** Ends the waits for the leader, whose session has ended. */
+  /** Notes that the session has ended, which begins the wait for a new leader. */
   noteSessionEnd(): void {
-    this.#sessionEnds += 1;
+    this.#sessionEndedAt = this.#options.clock.monotonic();
     this.#news.notify();
   }
 
@@ -115,7 +120,7 @@ export class Halt {
   }
 
   async #run(spentMs: number): Promise<void> {
-    const { tasks, reporter, clock, log } = this.#options;
+    const { tasks, clock, log } = this.#options;
     log.info('the host shuts down: stopping the containers');
     this.#beganAt = clock.monotonic() - spentMs;
     const started = await tasks.announceHalt();
@@ -134,7 +139,7 @@ export class Halt {
       }),
     );
     await tasks.finishHalt();
-    await this.#tolerate('reporting the stopped tasks', answerLimitMs, reporter.delivered());
+    await this.#tolerate('reporting the stopped tasks', answerLimitMs, this.#report());
     log.info('the containers have stopped');
     await this.#closed;
   }
@@ -145,11 +150,26 @@ export class Halt {
     await this.#awaitLeader(() => this.#movableIds !== undefined);
   }
 
-  /** Waits until the leader has answered, or has no session and so never will. */
+  /** Waits until the stops are stored, so that other nodes can take the tasks over at once. */
+  async #report(): Promise<void> {
+    const { reporter, session } = this.#options;
+    await reporter.delivered(); // which also ends with the session
+    await this.#awaitLeader(() => session.open);
+    await reporter.delivered();
+  }
+
+  /**
+   * Waits until a leader has answered, or the session has been gone for longer than an election
+   * takes. That time passes once for all tasks, so a cluster that is switched off loses little.
+   */
   async #awaitLeader(hasAnswered: () => boolean): Promise<void> {
-    const sessionEnds = this.#sessionEnds;
-    const isOver = () => hasAnswered() || this.#sessionEnds > sessionEnds;
-    if (this.#options.session.open) await this.#news.until(isOver, this.#over.signal);
+    const { session, clock } = this.#options;
+    const { signal } = this.#over;
+    while (!hasAnswered() && !signal.aborted) {
+      if (session.open) await this.#news.next(signal);
+      else if (clock.monotonic() < this.#sessionEndedAt + electionLimitMs) await sleep(clock, electionPollMs, signal);
+      else return;
+    }
   }
 
   /** Waits until the `earlier` tasks have stopped, or the task's grace period needs the time. */

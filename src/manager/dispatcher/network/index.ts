@@ -94,8 +94,10 @@ export class Networks {
     this.#feed.push(); // no node is connected yet
     const ready = [...view.list('node')].filter(({ status }) => status.state === 'ready');
     this.#gate.expect(ready.map(({ id }) => id));
-    for (const task of view.list('task'))
-      if (!isWanted(task) && this.#mayBeRouted(task)) this.#delay(task, { wasActive: false });
+    for (const task of view.list('task')) {
+      const isStopping = !isWanted(task) || isHalting(task, view.get('node', task.nodeId));
+      if (isStopping && this.#mayBeRouted(task)) this.#delay(task, { wasActive: false });
+    }
   }
 
   stop(): void {
