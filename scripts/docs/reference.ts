@@ -71,7 +71,7 @@ function ports(): readonly string[] {
   const rows = [
     [
       tcp(listenAddr),
-      'every node to the managers; after a restore also managers to workers',
+      'every node to the managers; also managers to workers that have lost them',
       'Raft and tasks, over mutual TLS',
       '`--listen-addr`',
     ],

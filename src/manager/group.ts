@@ -52,9 +52,9 @@ export interface GroupDiscoveryOptions extends GroupOptions {
 }
 
 /**
- * The leader contacts the nodes that may know another group. Members that Raft does not reach may
+ * The leader contacts the nodes that may not know this group. Members that Raft does not reach may
  * belong to a later one. After a recovery, managers that are no members may belong to an earlier
- * one, and workers without a session may know no manager any more.
+ * one. Workers without a session may know only managers that have been replaced.
  */
 export class GroupDiscovery implements LeaderLoop {
   readonly name = 'group discovery';
@@ -76,7 +76,9 @@ export class GroupDiscovery implements LeaderLoop {
     const { consensus, recoveredAt } = this.#options;
     const missing = consensus.members().filter(({ reachability }) => reachability === 'unreachable');
     for (const { addr } of missing) void this.#call(addr, 'manager');
-    if (recoveredAt > 0) this.#announce();
+    // No worker has had the time to find a new leader. Only after a recovery is it urgent to tell them.
+    if (recoveredAt > 0 || this.#rounds > 0) this.#announce();
+    this.#rounds++;
     const delayMs = recoveredAt > 0 || missing.length > 0 ? callEveryMs : checkEveryMs;
     this.#cancel = this.#options.clock.timer(delayMs, () => this.start());
   }
@@ -87,15 +89,14 @@ export class GroupDiscovery implements LeaderLoop {
 
   /**
    * Tells the nodes that may not know this group about it. Each address is called both as a manager
-   * and as a worker, because a node's role may have changed since the backup, and a call reaches
-   * only one role.
+   * and as a worker, because a node may have missed a change of its role, and a call reaches only
+   * one role.
    */
   #announce(): void {
     for (const addr of new Set([...this.#managers(), ...this.#workers()])) {
       void this.#call(addr, 'manager');
       void this.#call(addr, 'worker');
     }
-    this.#rounds++;
   }
 
   async #call(addr: string, role: NodeRole): Promise<void> {
@@ -116,6 +117,7 @@ export class GroupDiscovery implements LeaderLoop {
    */
   #managers(): readonly string[] {
     const { view, consensus, recoveredAt, clock } = this.#options;
+    if (recoveredAt === 0) return [];
     const members = consensus.members();
     const ids = new Set(members.map(({ nodeId }) => nodeId));
     const strangers = [...view.list('node')].flatMap(({ id, role, manager }) =>
@@ -127,14 +129,15 @@ export class GroupDiscovery implements LeaderLoop {
   }
 
   /**
-   * Returns the addresses of the next few workers without a session. Such workers listen on the
-   * managers' port (`node/member/rediscovery.ts`). The call must come before a worker counts as
-   * down, or its running tasks would be replaced.
+   * Returns the addresses of the next few nodes that have no session and are no members. Such nodes
+   * listen on the managers' port (`node/member/rediscovery.ts`). After a recovery, the call must
+   * come before a worker counts as down, or its running tasks would be replaced.
    */
   #workers(): readonly string[] {
     const { view, consensus, hasSession } = this.#options;
-    const lost = [...view.list('node')].flatMap(({ id, role, status: { addr } }) =>
-      role === 'worker' && !hasSession(id) && addr !== '' ? [addr] : [],
+    const memberIds = new Set(consensus.members().map(({ nodeId }) => nodeId));
+    const lost = [...view.list('node')].flatMap(({ id, description, status: { addr } }) =>
+      memberIds.has(id) || hasSession(id) || description?.hasLeft || addr === '' ? [] : [addr],
     );
     const first = this.#turns < lost.length ? this.#turns : 0;
     const called = lost.slice(first, first + workersPerRound);

@@ -49,6 +49,7 @@ export class MembershipGuard {
   #unsubscribe: readonly (() => void)[] = [];
   #running = false;
   #asking = false;
+  #announced: readonly string[] = [];
 
   constructor(options: MembershipGuardOptions) {
     this.#options = options;
@@ -67,6 +68,11 @@ export class MembershipGuard {
     this.#timer = undefined;
     for (const each of this.#unsubscribe) each();
     this.#unsubscribe = [];
+  }
+
+  /** Notes where a leader says the managers are. All that the log names may have been replaced. */
+  learn(addrs: readonly string[]): void {
+    if (addrs.length > 0) this.#announced = addrs;
   }
 
   #check(): void {
@@ -121,7 +127,7 @@ export class MembershipGuard {
   #others(): readonly string[] {
     const { raft, self, members } = this.#options;
     const all = [...raft.members(), ...members].map(({ addr }) => addr);
-    return [...new Set(all)].filter((addr) => addr !== self.addr);
+    return [...new Set([...this.#announced, ...all])].filter((addr) => addr !== self.addr);
   }
 
   async #askOne(first: string): Promise<Answer> {

@@ -50,8 +50,8 @@ export interface ManagerRoleOptions {
   /** Queues `work` behind pending changes. Skips it once the membership has ended. */
   readonly serially: (work: () => Promise<void>) => void;
   readonly ended: AbortSignal;
-  /** Called when the cluster has a later Raft group than that of this manager. */
-  readonly onLaterGroup: (group: Group) => void;
+  /** Called when another manager tells of this Raft group, or of a later one. */
+  readonly onGroup: (group: Group) => void;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;

@@ -242,6 +242,33 @@ describe('a node', () => {
     expect(one.node.manager()?.members()).toHaveLength(2);
   });
 
+  test.each([
+    ['worker', 'worker'],
+    ['manager', 'worker'],
+    ['manager', 'manager'],
+  ] as const)('that was off as a %s while all managers were replaced returns as a %s', async (before, after) => {
+    const port = await freePort(); // the leader calls a worker on the port that it has itself
+    const [away, ...others] = await Promise.all([2, 3, 4, 5, 6].map((last) => host(`127.0.0.${last}`, port)));
+    const count = before === 'worker' ? 1 : 2;
+    const [old, next] = [others.slice(0, count), others.slice(count, 2 * count)];
+    await old[0].init();
+    for (const manager of old.slice(1)) await manager.join(old[0], 'manager');
+    const { nodeId } = await away.join(old[0], before);
+    await until(() => old[0].node.manager()?.view.get('node', nodeId)?.status.state === 'ready');
+    const stored = () => next[0].node.manager()?.view.get('node', nodeId);
+    await away.restart(realClock, async () => {
+      for (const manager of next) await manager.join(old[0], 'manager');
+      if (after !== before) await desireRole(next[0], nodeId, after);
+      // The former managers stay, as workers.
+      for (const { node } of old.toReversed()) await desireRole(next[0], node.info().nodeId, 'worker');
+      await until(() => old.every(({ node }) => node.manager() === undefined) && stored().status.state !== 'ready');
+    });
+    await until(() => stored().status.state === 'ready' && away.node.info().role === after);
+    const viewOfAway = () => away.node.manager()?.view;
+    if (after === 'worker') await until(() => viewOfAway() === undefined);
+    else await until(() => viewOfAway()?.get('node', old[0].node.info().nodeId)?.role === 'worker');
+  });
+
   test('that was demoted and promoted again while it was away comes back as another member of the group', async () => {
     const [one, two, three] = [await host(), await host(), await host()];
     await one.init();
