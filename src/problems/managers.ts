@@ -1,5 +1,6 @@
 /** Problems of the managers as a group. Pure. */
 
+import { explainAwaitedImages } from '../images/last-copies.ts';
 import { getReceiverUrl } from '../model/cluster/notify.ts';
 import type { Finding } from '../model/messages/doctor.ts';
 import type { Problem } from '../model/problem.ts';
@@ -23,6 +24,7 @@ export function managerProblems(facts: ClusterFacts): readonly Problem[] {
   const cutOff = facts.nodes.filter((one) => isCutOff(one, facts.members));
   return [
     ...cutOff.flatMap((one) => about(nodeSubject(one), [unreachableManager(one, facts)])),
+    ...facts.nodes.flatMap((one) => about(nodeSubject(one), findWaitingDemotion(one, facts))),
     ...about(wholeCluster, [...twoManagers(facts), ...failingReceivers(facts)]),
   ];
 }
@@ -63,6 +65,12 @@ function unreachableManager(one: Examined, facts: ClusterFacts): Found {
   return { code: 'manager-unreachable', check: 'quorum', text, remedy, outline: { summary, ways } };
 }
 
+function* findWaitingDemotion({ node }: Examined, { view, members }: ClusterFacts): Iterable<Found> {
+  const wait = explainAwaitedImages(view, node, members);
+  if (wait === undefined) return;
+  yield { code: 'demotion-waits', check: 'quorum', ...wait, remedy: wait.outline.ways.flatMap(({ steps }) => steps) };
+}
+
 function* twoManagers(facts: ClusterFacts): Iterable<Found> {
   const { view, members, manager } = facts;
   const {
@@ -71,6 +79,8 @@ function* twoManagers(facts: ClusterFacts): Iterable<Found> {
   } = candidatesOf(facts);
   // Say nothing while a manager is unfit, because the remedy for that would contradict this one.
   if (members.length !== 2 || unfit.length > 0) return;
+  // One of them is on its way out, and the other cannot be demoted.
+  if (members.some(({ nodeId }) => view.get('node', nodeId)?.spec.Role === 'worker')) return;
   const followerId = members.find(({ leader }) => !leader)?.nodeId ?? '';
   const node = third?.node ?? view.get('node', followerId);
   const command = `${third === undefined ? 'demote' : 'promote'} ${node ? nodeReference(view, node) : followerId}`;

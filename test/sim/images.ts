@@ -9,14 +9,14 @@ import type { Dependencies } from '../../src/worker/executor/port.ts';
 import { choosePlatform, hostPlatform, parseManifest, sha256 } from '../../src/worker/registry/manifest.ts';
 import { HostBlobs } from './blobs.ts';
 import { holds, push, type TestImage } from './pushes.ts';
-import { World } from './world.ts';
+import { World, type WorldOptions } from './world.ts';
 
 export class ImageWorld extends World {
   readonly registry = new Map<string, Buffer>();
   registryRequests = 0;
 
-  constructor(seed: number) {
-    super(seed);
+  constructor(seed: number, options?: WorldOptions) {
+    super(seed, options);
     for (const host of [...this.managers, ...this.agents]) host.blobs = new HostBlobs(this);
     for (const { executor, blobs } of this.agents) {
       const plain = executor.controller.bind(executor);

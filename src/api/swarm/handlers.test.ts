@@ -226,14 +226,16 @@ describe('init, join, leave', () => {
   });
 
   test.each([
-    { ends: true, status: 200, leaves: [false] },
-    { ends: false, status: 503, leaves: [] },
-  ])('leaving waits for a demotion that is under way: %j', async ({ ends, status, leaves }) => {
+    { ends: true, status: 200, leaves: [false], says: '' },
+    { ends: false, status: 503, leaves: [], says: 'waits for the other managers' },
+    { ends: false, status: 503, leaves: [], says: 'has copied 1 pushed image from it (web:1)', hasImage: true },
+  ])('leaving waits for a demotion that is under way: %j', async ({ ends, status, leaves, says, hasImage }) => {
     const api = await TestApi.make();
     const { node } = api;
     await node.store.transact((tx) => {
       const self = tx.get('node', node.info().nodeId);
       tx.update('node', { ...self, spec: { ...self.spec, Role: 'worker' } });
+      if (hasImage) tx.create('image', { id: 'image', names: ['web:1'], holders: [self.id] });
     });
     const timer = vi.spyOn(node.clock, 'timer');
     const answer = api.post('/swarm/leave');
@@ -241,6 +243,7 @@ describe('init, join, leave', () => {
     node.isManager = !ends;
     await node.clock.advance(31_000);
     expect([(await answer).status, node.leaves]).toEqual([status, leaves]);
+    expect((await answer).body?.message ?? '').toContain(says);
   });
 
   test('a manager leaves only with force', async () => {

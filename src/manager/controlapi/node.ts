@@ -1,3 +1,4 @@
+import { explainAwaitedImages } from '../../images/last-copies.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { formatNodeCommand } from '../../model/cluster/node-command.ts';
@@ -46,7 +47,8 @@ export const dryRunNode: Handler<'node.dryRun'> = (options, request) =>
     if (node.spec.Role === 'manager' && spec.Role === 'worker') checkDemotion(options, tx, node);
     const forecast = forecastNodeUpdate(tx, node, spec, tx.now);
     const routes = warnOfDrainedProxy(tx, { ...node, spec, role: spec.Role });
-    return { ...forecast, Warnings: [...forecast.Warnings, ...routes] };
+    const wait = explainAwaitedImages(tx, { ...node, spec }, options.members?.() ?? []);
+    return { ...forecast, Warnings: [...forecast.Warnings, ...routes, ...(wait ? [wait.text] : [])] };
   });
 
 /**
@@ -98,9 +100,11 @@ export const readmitNode: Handler<'node.readmit'> = async ({ store }, request) =
   return {};
 };
 
-export const removeNode: Handler<'node.remove'> = async ({ store }, request) => {
+export const removeNode: Handler<'node.remove'> = async ({ store, members }, request) => {
   await store.transact((tx) => {
     const node = lookup(tx, 'node', request.id);
+    const wait = explainAwaitedImages(tx, node, members?.() ?? []);
+    if (wait !== undefined) throw new ClusterError('failed_precondition', `node ${wait.text}`);
     if (needsDemotion(node)) {
       throw new ClusterError(
         'failed_precondition',

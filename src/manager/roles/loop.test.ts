@@ -9,17 +9,23 @@ import { createRoles } from './loop.ts';
 
 /** This manager is `m1`; the loop has run until nothing is left to do. */
 async function reconciled(
-  nodes: readonly { readonly id: string; readonly role: NodeRole; readonly desired: NodeRole }[],
+  nodes: readonly {
+    readonly id: string;
+    readonly role: NodeRole;
+    readonly desired: NodeRole;
+    readonly state?: string;
+  }[],
   members: readonly string[],
-  { stuck = '', times = Number.POSITIVE_INFINITY, forMs = 100 } = {},
+  { stuck = '', times = Number.POSITIVE_INFINITY, forMs = 100, holders = [] as readonly string[] } = {},
 ) {
   const clock = new VirtualClock();
   const store = createStore({ proposer: null, now: () => clock.now() });
   await store.transact((tx) => {
-    for (const { id, role, desired } of nodes) {
+    for (const { id, role, desired, state = 'ready' } of nodes) {
       const node = newNode(id, role, 'active', 0);
-      tx.create('node', { ...node, spec: { ...node.spec, Role: desired } });
+      tx.create('node', { ...node, spec: { ...node.spec, Role: desired }, status: { ...node.status, state } });
     }
+    tx.create('image', { id: 'image', names: [], holders });
   });
   const left = new Set(members);
   const handedOver: string[] = [];
@@ -91,6 +97,32 @@ describe('roles', () => {
     );
     expect([role('m2'), role('m3'), role('m4')]).toEqual(['manager', 'worker', 'manager']);
     expect(members).toEqual(['m1', 'm2']);
+  });
+
+  const demoted = (id: string, state = 'ready') => ({ id, role: 'manager', desired: 'worker', state }) as const;
+  const [m2, m3] = [demoted('m2'), manager('m3')];
+
+  test.each([
+    ['only it has', [m2, m3], ['m2'], 'manager'],
+    ['only it has, while its daemon restarts', [demoted('m2', 'disconnected'), m3], ['m2'], 'manager'],
+    ['it shares with another demoted manager', [m2, demoted('m3')], ['m2', 'm3'], 'manager'],
+    ['it shares with a manager that is down', [m2, { ...m3, state: 'down' }], ['m2', 'm3'], 'manager'],
+    ['it shares with a manager from before a recovery', [m2, m3, manager('old')], ['m2', 'old'], 'manager'],
+    ['only it has, while it is down', [demoted('m2', 'down'), m3], ['m2'], 'worker'],
+    ['it shares with a manager that stays', [m2, m3], ['m2', 'm3'], 'worker'],
+    ['it lacks', [m2, m3], ['m3'], 'worker'],
+    ['is lost already', [m2, m3], [], 'worker'],
+  ])(
+    'a demoted manager stays only to hand over the last copy of an image: one that %s',
+    async (_, nodes, holders, expected) => {
+      const { role } = await reconciled([manager('m1'), ...nodes], ['m1', 'm2', 'm3'], { holders });
+      expect(role('m2')).toBe(expected);
+    },
+  );
+
+  test('a demotion does not wait for the images of a manager that is no member any more', async () => {
+    const { role } = await reconciled([manager('m1'), m2], ['m1'], { holders: ['m2'] });
+    expect(role('m2')).toBe('worker');
   });
 
   test('it is tried again after a while', async () => {

@@ -1,9 +1,10 @@
 /**
  * Brings nodes to the desired role of `node update --role`. A promotion only changes the role: the
  * node then renews its certificate and joins Raft by itself. A demotion removes the node from Raft
- * first, and is refused while that would cost the quorum. Members of removed nodes are removed from
- * Raft, too. Leader only.
+ * first, and waits while that would cost the quorum or the last copy of a pushed image. Members of
+ * removed nodes are removed from Raft, too. Leader only.
  */
+import { listAwaitedImages } from '../../images/last-copies.ts';
 import type { Clock } from '../../lib/clock.ts';
 import type { Log } from '../../lib/log.ts';
 import type { NodeRole } from '../../model/spec.ts';
@@ -99,6 +100,12 @@ class Roles extends CommitLoop {
   }
 
   async #demote(nodeId: string, isMember: boolean): Promise<boolean> {
+    const { store, membership, clock } = this.#options;
+    const node = store.view.get('node', nodeId);
+    if (node !== undefined && listAwaitedImages(store.view, node, membership.members()).length > 0) {
+      this.wakeAt(clock.now() + retryMs);
+      return true;
+    }
     return isMember && !(await this.#takeOut(nodeId)) ? false : this.#setRole(nodeId, 'worker');
   }
 
