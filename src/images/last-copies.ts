@@ -8,7 +8,7 @@ import { type Advised, addAdvice, markLossy, offerCommand } from '../model/probl
 import type { ClusterView } from '../model/view.ts';
 import { hostnameOf, nodeReference } from '../tasks/name.ts';
 
-/** The Raft group. The store alone would also have the managers that were lost before a recovery. */
+/** The Raft group. The store also has the managers that were lost before a recovery. */
 type Members = readonly { readonly nodeId: string }[];
 
 /**
@@ -27,7 +27,7 @@ export function listAwaitedImages(view: ClusterView, node: Node, members: Member
   );
 }
 
-/** Says what the node's demotion waits for, and how to end that. Undefined: it waits for no image. */
+/** Says what the node's demotion waits for, and how to end that. Undefined: for no image. */
 export function explainAwaitedImages(view: ClusterView, node: Node, members: Members): Advised | undefined {
   const images = listAwaitedImages(view, node, members);
   if (images.length === 0) return undefined;

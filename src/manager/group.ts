@@ -76,7 +76,7 @@ export class GroupDiscovery implements LeaderLoop {
     const { consensus, recoveredAt } = this.#options;
     const missing = consensus.members().filter(({ reachability }) => reachability === 'unreachable');
     for (const { addr } of missing) void this.#call(addr, 'manager');
-    // No worker has had the time to find a new leader. Only after a recovery is it urgent to tell them.
+    // In the first round no worker has a session yet. That call is urgent only after a recovery.
     if (recoveredAt > 0 || this.#rounds > 0) this.#announce();
     this.#rounds++;
     const delayMs = recoveredAt > 0 || missing.length > 0 ? callEveryMs : checkEveryMs;

@@ -54,7 +54,7 @@ test('a demotion waits for a copy, also under a new leader, and the image outlas
 
 test.each([
   ['the image is removed', () => world.finish(world.backend.call('image.remove', { name: 'shop/web:1' }))],
-  ['the manager is down', () => world.managers[0].crash()],
+  ['the manager is down', async () => world.managers[0].crash()],
 ])('the wait ends when %s', async (_, act) => {
   await beginWait();
   await act();

@@ -1,8 +1,8 @@
 /**
  * DNS messages (RFC 1035, EDNS of RFC 6891) as far as this server needs them. Of a query it reads
- * the question and the head of the OPT record, and skips all data of records, which may be costly to
- * decode. Answers repeat the question byte by byte and point to its name, so 60 addresses fit into
- * one packet.
+ * the question and the head of the OPT record, and skips all data of records, which may be costly
+ * to decode. Answers repeat the question byte by byte and point to its name, so 60 addresses fit
+ * into one packet.
  */
 import { parseAddress } from '../../../model/values/ip.ts';
 
