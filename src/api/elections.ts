@@ -18,7 +18,8 @@ export function waitOutElections(app: FastifyInstance, node: NodeBackend): void 
     // Without a leader, the access of another machine cannot be checked.
     const needsLeader = request.raw.socket instanceof TLSSocket || !daemonRoutes.has(request.routeOptions.url);
     const election = needsLeader ? node.manager()?.awaitElection() : undefined;
+    // Fastify goes on after `done`, or after the returned promise.
     if (election === undefined) done();
-    else void election.then(() => done());
+    return election;
   });
 }

@@ -24,14 +24,15 @@ const codes = {
 const kindOfCode = new Map<number, ErrorKind>(errorKinds.map((kind) => [codes[kind], kind]));
 const detailBytesMax = 4096;
 /** grpc-js's messages for calls that failed before anything was sent. */
-const neverLeft =
-  /^(No connection established|Name resolution|Stream refused by server|Channel closed before call started)/;
+const neverLeft = /^(No connection established|Stream refused by server|Channel closed before call started)/;
+/** The socket's own error in such a message. */
+const socketError = /(?:Error|Last error): (?!Error|null)(.*?)\.? Resolution note/;
 /**
  * OpenSSL's messages for a peer's certificate, or its root, that is not valid by this host's clock.
  */
 const outOfTime = /certificate (is not yet valid|has expired)/;
-/** grpc-js's message for a deadline that expired during name resolution. */
-const unresolved = /^Deadline exceeded after .*waiting for name resolution/;
+/** grpc-js's messages for a name that is unknown, or whose resolution has outlasted the deadline. */
+const unresolved = /^(Name resolution|Deadline exceeded after .*waiting for name resolution)/;
 
 export interface StatusObject {
   readonly code: status;
@@ -68,19 +69,14 @@ export function fromServiceError(error: Error, peer: string): ClusterError {
   if (sent !== undefined)
     return new ClusterError(sent, details, { cause: error, details: decodeDetails(metadata?.get(detailsHeader)[0]) });
   const kind = kindOfCode.get(code) ?? 'internal';
-  if (kind === 'deadline' && unresolved.test(details)) {
-    return new ClusterError('unavailable', `${peer} cannot be reached: its name could not be resolved in time`, {
-      cause: error,
-    });
-  }
+  const unreachable = (reason: string): ClusterError =>
+    new ClusterError('unavailable', `${peer} cannot be reached: ${reason}`, { cause: error });
+  if (unresolved.test(details)) return unreachable('its name could not be resolved');
   if (kind === 'deadline') return outcomeUnknown(`${peer} did not answer in time`, error);
   const isBroken = kind === 'unavailable' || kind === 'cancelled' || details.startsWith('Received RST_STREAM');
   if (!isBroken) return new ClusterError(kind, details, { cause: error });
   // A request that never left was not carried out; one that was under way when the connection broke
   // may have been.
-  if (neverLeft.test(details)) {
-    const reason = /Error: (.*?)\.? Resolution note/.exec(details)?.[1] ?? details;
-    return new ClusterError('unavailable', `${peer} cannot be reached: ${reason}`, { cause: error });
-  }
+  if (neverLeft.test(details)) return unreachable(socketError.exec(details)?.[1] ?? 'it accepts no connection');
   return outcomeUnknown(`${peer} went away before it answered`, error);
 }
