@@ -1,6 +1,6 @@
 /**
  * Verifies a backup by restoring it into a temporary directory and starting an offline manager from
- * it.
+ * it, which converts what earlier releases have stored.
  */
 import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { ClusterError } from '../../lib/errors.ts';
 import { silentLog } from '../../lib/log.ts';
 import { realClock, realRandom } from '../../lib/real.ts';
+import { migrateStore } from '../../manager/legacy/migrate.ts';
 import { openAlone } from '../../manager/raft/alone.ts';
 import type { TableName } from '../../model/objects.ts';
 import { openBackup } from '../../pki/backup.ts';
@@ -39,6 +40,7 @@ export async function verifyBackup(file: Uint8Array, secret: string): Promise<Ve
   const member = await openAlone({ ...ports, self, directory, dataKeys: raft.dataKeys });
   try {
     await recordRecovery(self, identity.recoveredAt ?? 0)(member.store);
+    await migrateStore(member.store);
     const { view } = member.store;
     // Do not count the node that the restore added.
     return { clusterId, madeAt, count: (table) => view.count(table) - (table === 'node' ? 1 : 0) };
