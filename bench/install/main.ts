@@ -12,7 +12,8 @@ import { hostPrograms } from '../../src/worker/system/programs.ts';
 import { page } from '../../test/e2e/cluster.ts';
 import { Hosts, projectDir, until } from '../../test/e2e/hosts.ts';
 import { serveLocalImages } from '../../test/e2e/images.ts';
-import { aptInstall, prepareRoot, Root } from './root.ts';
+import { Root } from '../../test/e2e/systemd-root.ts';
+import { aptInstall, prepareRoot } from './root.ts';
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,

@@ -1,6 +1,6 @@
 /** Builds what needs the network: the guests' roots and the packages that they install. */
 import { spawnSync } from 'node:child_process';
-import { openSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { openSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { bundles } from '../../scripts/package/bundle.ts';
 import { writeDeb } from '../../scripts/package/formats.ts';
@@ -8,36 +8,18 @@ import { sealRelease } from '../../scripts/package/release.ts';
 import { fetchRuntime } from '../../scripts/package/runtime.ts';
 import { messageOf } from '../../src/lib/errors.ts';
 import { hostPrograms } from '../../src/worker/system/programs.ts';
+import { packageRelease } from '../e2e/debs.ts';
 import { projectDir } from '../e2e/hosts.ts';
-import { buildPrevious, hasPreviousCommit } from '../e2e/previous-version.ts';
+import { hasPreviousCommit } from '../e2e/previous-version.ts';
 import { arm64Dir, cached, empty, oldDebs, rootDirOf, runDir, suites } from './files.ts';
 
 const log = join(runDir, 'prepare.log');
 const epochS = Math.floor(Date.now() / 1000);
 
-function run(program: string, args: readonly string[], cwd = projectDir): void {
+function run(program: string, args: readonly string[]): void {
   const output = openSync(log, 'a');
-  // Builds of one version sort by this time, and apt must take the checkout's package for the newer.
-  const env = { ...process.env, SOURCE_DATE_EPOCH: String(epochS - 1) };
-  if (spawnSync(program, args, { cwd, env, stdio: ['ignore', output, output] }).status !== 0)
+  if (spawnSync(program, args, { cwd: projectDir, stdio: ['ignore', output, output] }).status !== 0)
     throw new Error(`${program} ${args.join(' ')} failed: see ${log}`);
-}
-
-async function packageRelease(commit: string, deb: string): Promise<void> {
-  const work = join(dirname(deb), 'work');
-  const checkout = dirname(dirname(await buildPrevious(work, commit)));
-  // Packaging reads the licences of npm packages by their paths.
-  const modules = readdirSync(join(projectDir, 'node_modules')).filter((name) => name !== 'raft-ts');
-  for (const path of ['.cache', ...modules.map((name) => `node_modules/${name}`)])
-    symlinkSync(join(projectDir, path), join(checkout, path));
-  // Guests need no npm package, whose build would ask for tools that this tree no longer has.
-  const main = join(checkout, 'scripts/package/main.ts');
-  writeFileSync(main, readFileSync(main, 'utf8').replace('buildClient(common.epochS, folder), ', ''));
-  for (const script of [['scripts/page.ts'], ['scripts/package/main.ts', '--arch', 'amd64', '--fast']])
-    run(process.execPath, ['-C', 'source', ...script], checkout);
-  const release = join(checkout, 'release');
-  renameSync(join(release, readdirSync(release).find((name) => name.endsWith('.deb')) ?? ''), deb);
-  rmSync(work, { recursive: true });
 }
 
 async function buildRoot(scriptName: string, folder: string, ...args: readonly string[]): Promise<void> {
