@@ -1,6 +1,16 @@
 /** Runs shellcheck on the scripts that the client puts together, which no file holds. */
 import { spawnSync } from 'node:child_process';
-import { aptScript, asRoot, avoidIdleHaproxy, factsScript, installScript } from '../src/cli/install/scripts.ts';
+import {
+  aptScript,
+  asRoot,
+  avoidIdleHaproxy,
+  factsScript,
+  installScript,
+  installStagedScript,
+  stageScript,
+  stopScript,
+  verifyScript,
+} from '../src/cli/install/scripts.ts';
 import { wrapper } from '../src/client/ssh/login.ts';
 import { askpassScript } from '../src/client/ssh/prompts.ts';
 
@@ -9,6 +19,10 @@ const scripts = {
   factsScript: factsScript('/socket'),
   aptScript: avoidIdleHaproxy(aptScript(1), '/note'),
   installScript: installScript('0'),
+  installStagedScript: installStagedScript('0'),
+  stageScript: stageScript('0'),
+  stopScript: stopScript({ backup: '', hosts: {} }),
+  verifyScript: verifyScript('0', 1),
   wrapper,
   askpassScript,
 };

@@ -1,6 +1,6 @@
 /**
  * Gives test hosts a real sshd and sudo, with users of their own. Scripts stand in for apt and
- * systemd: they ask this process to start the host's daemon. `test/hosts` has the real ones.
+ * systemd: they ask this process to start the host's daemon. `debian-hosts.ts` has the real ones.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -9,7 +9,7 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { writeFiles } from '../../scripts/package/tree.ts';
 import { findProgram } from '../../src/worker/system/programs.ts';
-import { execute, type Host, type Hosts, hangMs, must, type Result, tscluster, until } from './hosts.ts';
+import { execute, type Host, type Hosts, hangMs, must, projectDir, type Result, tscluster, until } from './hosts.ts';
 
 export const lacksSshd = ['sshd', 'sudo'].some((name) => findProgram(name) === undefined);
 /** Of the group `tscluster` on these hosts. */
@@ -19,7 +19,8 @@ export const groupId = 4200;
 const users = ['admin', 'member', 'guest', 'plain'];
 
 function systemFiles(host: Host, hosts: Hosts): Record<string, string> {
-  const restart = `curl -sS --fail-with-body --unix-socket ${hosts.dir}/systemd.sock http://localhost/${host.index}`;
+  const ask = (verb: string) =>
+    `curl -sS --fail-with-body --unix-socket ${hosts.dir}/systemd.sock http://localhost/${verb}/${host.index}`;
   const accounts = users.map((name, at) => `${name}:*:${4201 + at}:65534::/:/bin/sh\n`).join('');
   return {
     'etc/passwd': `root:*:0:0::/:/bin/sh\nsshd:*:4199:65534::/:/bin/false\n${accounts}`,
@@ -42,11 +43,19 @@ function systemFiles(host: Host, hosts: Hosts): Record<string, string> {
         SetEnv PATH=/run/bin:/usr/bin
         DisableForwarding yes\n`,
     // A package of these hosts is a file with its version.
-    'bin/apt-get': `#!/bin/sh\nfor last; do :; done\n[ $last = update ] || { ${restart} && cat $last >${host.dir}/installed; }`,
+    'bin/apt-get': `#!/bin/sh
+      case "$*" in *update | *--download-only*) exit; esac
+      for last; do :; done
+      { [ -n "$TSCLUSTER_NO_START" ] || ${ask('restart')}; } && cat $last >${host.dir}/installed`,
+    // Whatever its version, it unpacks as today's program.
+    'bin/dpkg-deb': `#!/bin/sh -e
+      mkdir -p $3/usr/lib/tscluster
+      ln -s ${process.execPath} $3/usr/lib/tscluster/node
+      ln -s ${projectDir}/dist/bundle/dist $3/usr/lib/tscluster/dist`,
     'bin/dpkg': `#!/bin/sh\ncat ${host.dir}/arch`,
     'bin/dpkg-query': `#!/bin/sh\n[ -s ${host.dir}/installed ] && echo installed`,
     'bin/tscluster': `#!/bin/sh\necho tscluster version $(cat ${host.dir}/installed)`,
-    'bin/systemctl': `#!/bin/sh\n[ $1 = cat ] || { [ $1 = restart ] && ${restart}; }`,
+    'bin/systemctl': `#!/bin/sh\ncase $1 in cat) ;; restart | stop) ${ask('$1')} >&2 ;; *) false; esac`,
     'bin/journalctl': `#!/bin/sh\ntail -n 5 ${host.dir}/daemon.log`,
     'bin/node': '',
     'etc/tscluster/daemon.env': `TSCLUSTER_DATA_DIR=${host.dir}/data\n`,
@@ -54,7 +63,7 @@ function systemFiles(host: Host, hosts: Hosts): Record<string, string> {
   };
 }
 
-const boot = `for folder in /run /var/log /var/tmp; do mount -t tmpfs -o mode=755 none $folder; done
+const boot = `for folder in /run /var/log /var/lib; do mount -t tmpfs -o mode=755 none $folder; done
 mkdir -p /run/sshd /run/systemd/system /run/plain
 ln -s /bin/sh /bin/cat /run/plain
 cp -a /etc "$1/bin" /run
@@ -69,7 +78,9 @@ export class SshHosts {
   restart = (host: Host): Promise<void> => host.stop().then(() => host.start());
   readonly #hosts: Hosts;
   readonly #systemd = createServer(({ url }, response) => {
-    this.restart(this.#hosts.host(Number(url?.slice(1)))).then(
+    const [, verb, index] = url.split('/');
+    const host = this.#hosts.host(Number(index));
+    (verb === 'stop' ? host.stop() : this.restart(host)).then(
       () => response.end(),
       (error) => response.writeHead(500).end(error.message),
     );
@@ -81,6 +92,13 @@ export class SshHosts {
 
   /** `Hosts.down` ends the servers. */
   async start(hosts = this.#hosts.hosts): Promise<void> {
+    await this.prepareClient();
+    await once(this.#systemd.listen(join(this.#hosts.dir, 'systemd.sock')).unref(), 'listening');
+    for (const host of hosts) await this.serve(host);
+  }
+
+  /** Makes the user's `ssh`, and the file `key`, which is both the user's key and that of each host. */
+  async prepareClient(): Promise<void> {
     const { dir } = this.#hosts;
     await must('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', join(dir, 'key')]);
     writeFiles(dir, {
@@ -88,8 +106,6 @@ export class SshHosts {
       known_hosts: `* ${readFileSync(join(dir, 'key.pub'), 'utf8')}`,
     });
     this.configure('');
-    await once(this.#systemd.listen(join(dir, 'systemd.sock')).unref(), 'listening');
-    for (const host of hosts) await this.serve(host);
   }
 
   /** Starts the host's sshd, also after a power cut. */

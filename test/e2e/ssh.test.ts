@@ -239,18 +239,22 @@ describe.skipIf(isSkipped)('ssh:// to a daemon of the last release', () => {
 });
 
 describe.skipIf(isSkipped)('install on a cluster of 0.9.0', () => {
-  test('refuses before it writes a backup or changes a host, and names the way', async () => {
+  test('stops the daemon before it installs, and a second run goes on from there', async () => {
     await startOld(n6, await previousProgram(commitOf['0.9.0']));
     writeFiles(n6.dir, { installed: tooOldVersion });
     await n6.ok(['init', '--data-path', 'plain']);
     await expect.poll(() => nodeTable(n6)).toMatchObject([{ status: 'Ready' }]);
-    await expectFailure(
-      install('new', n6, n5),
-      /nothing was installed:\n +n6: it has 0\.8\.0.*managers first: systemctl stop tscluster.*workers first/s,
-    );
-    expect(restarted).toEqual([]);
-    expect(readdirSync(hosts.dir).filter((name) => name.endsWith('.backup'))).toEqual([]);
-    expect(await n6.ok(['node', 'ls', '--format', '{{.Hostname}} {{.EngineVersion}}'])).toBe(`n6 ${tooOldVersion}\n`);
+    const line = `mkdir -p older; cd older; ${install('../new', n6)}`;
+    ssh.restart = () => Promise.reject(new Error('Failed to start'));
+    await expectFailure(line, /failover pause.*section 0\.10\.0.*n6: stopping.*Error: n6: .*Failed to start/s);
+    expect(n6.alive).toBe(false);
+    ssh.restart = restart;
+    const result = await ssh.run(line);
+    expectDone(result);
+    const backups = readdirSync(join(hosts.dir, 'older'));
+    expect(backups).toHaveLength(1);
+    expect(result.stderr).toContain(`Its backup file is ${join(hosts.dir, 'older', backups[0])}.`);
+    expect(await n6.ok(['node', 'ls', '--format', '{{.Hostname}} {{.EngineVersion}}'])).toBe(`n6 ${version}\n`);
     await n6.stop();
   });
 });

@@ -1,7 +1,7 @@
 /**
- * `tscluster install` brings each named host to one version in one cluster. It keeps no record:
- * each run reads the hosts and does what is missing. It never changes a firewall, the role of a
- * member, or a host that was not named.
+ * `tscluster install` brings each named host to one version in one cluster. Each run reads the
+ * hosts and does what is missing. It never changes a firewall, the role of a member, or a host that
+ * was not named.
  */
 import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
@@ -25,10 +25,11 @@ import { patiently } from './patience.ts';
 import { type Goal, listUnmetFlags, nextShellAdvice, type Role } from './plan.ts';
 import { readRelease } from './release.ts';
 import { Rollout } from './rollout.ts';
-import { survey } from './survey.ts';
+import { upgradeMembers } from './upgrade.ts';
 
 interface Options extends NetworkFlags {
   readonly package: string;
+  readonly dryRun?: true;
   readonly role?: Role;
   readonly dataPath?: DataPathMode;
   readonly advertiseAddr?: readonly string[];
@@ -47,6 +48,7 @@ export function define(command: Command, ctx: Context): void {
     .argument('<hosts...>')
     .option('--advertise-addr <addr>', 'Which address of a new host the others use (interface|ip|cidr)', collectList)
     .addOption(dataPathOption(' (only for a new cluster; default: encrypted)'))
+    .option('--dry-run', 'Check the hosts and the upgrade, print its steps, and install nothing')
     .requiredOption('--package <dir>', 'Folder of a release, as "npm run package" writes it')
     .addOption(new Option('--role <role>', roleHelp).choices(['manager', 'worker']))
     .addHelpText(
@@ -56,7 +58,10 @@ Hosts need apt-get, systemd, and root or sudo without a password. The cluster is
 that of -H, --context or TSCLUSTER_HOST, else that of the named hosts, else a
 new one. All hosts are checked before one is changed, and "doctor" runs last. If
 a run breaks off, the same command completes it. The pools and --data-path-port
-are only for a new cluster.`,
+are only for a new cluster.
+
+An upgrade first writes a backup file to the current folder, has the new program
+open it, and prints the steps of the changelog that concern this cluster.`,
     )
     .action(async (urls: readonly string[], options: Options) => {
       checkAddressPlan(readNetworkFlags(options));
@@ -64,9 +69,10 @@ are only for a new cluster.`,
       const hosts = urls.map((url) => new Host(sshAddress(ctx, url), logins));
       const release = await readRelease(resolve(ctx.cwd, options.package));
       const { role, dataPath, advertiseAddr: advertise = [] } = options;
-      const goal = { release, role, dataPath, advertise, network: options };
+      const goal = { release, role, dataPath, advertise, network: options, isDryRun: options.dryRun === true };
       try {
-        const found = await survey(ctx, hosts, { goal, given: await givenManager(ctx, command, hosts) });
+        const found = await upgradeMembers(ctx, hosts, { goal, given: await givenManager(ctx, command, hosts) });
+        if (found === undefined) return;
         const manager = await new Rollout(ctx, goal, found).run();
         await patiently(ctx.clock, () => listOthers(ctx, manager, hosts));
         await patiently(ctx.clock, () => compareFlags(ctx, manager, goal));

@@ -2,7 +2,6 @@ import { expect, test } from 'vitest';
 import { parseAddress } from '../../client/address.ts';
 import {
   addressOf,
-  ageObstacles,
   clusterObstacles,
   foundingObstacles,
   hostObstacle,
@@ -39,7 +38,7 @@ test.each([
   ['package installed\nversion 0.11.0+aaaa', member('a'), 'newer than 0.10.0'],
   ['package installed\nversion 0.10.0+cccc', member('a'), 'none'],
   ['package half-configured', undefined, 'none'],
-  ['package installed\nidentity', undefined, 'has the data of a cluster, but no daemon answers'],
+  ['package installed\nidentity', undefined, 'none'],
   ['package installed\nidentity', member('a'), 'none'],
 ])('the obstacle of a host with %j', (lines, info, text) => {
   expect(hostObstacle({ facts: factsOf(lines), info }, { release, advertise: [] }) ?? 'none').toContain(text);
@@ -131,28 +130,4 @@ test('a pool is warned of only if the cluster lacks it', () => {
     listUnmetFlags({ network: { defaultAddrPool: [pool] } }, { DefaultAddrPool: ['10.7.0.0/16', '10.8.0.0/16'] });
   expect(warn('10.7.1.1/16')).toEqual([]);
   expect(warn('10.9.0.0/16')).toEqual([expect.stringMatching(/^--default-addr-pool .* keeps 10.7.0.0/)]);
-});
-
-test('an upgrade from before the last release is refused with the way, whether the daemon runs or not', () => {
-  const running = { name: 'h', facts: factsOf(''), info: { ...member('a'), ServerVersion: '0.9.0+aaaa' } };
-  const stopped = { name: 'h', facts: { ...factsOf(''), installed: '0.9.0+aaaa', hasIdentity: true } };
-  for (const host of [running, stopped])
-    expect(ageObstacles([host], []).join('\n')).toMatch(
-      /^h: it has 0.9.0\+aaaa\n.*backup.*managers first.*workers first/s,
-    );
-  expect(hostObstacle(stopped, { release, advertise: [] })).toBeUndefined();
-});
-
-test('the last release, a new host and an old node that is down hold no upgrade up', () => {
-  const node = (EngineVersion: string, State: string) => ({
-    ID: 'x',
-    Description: { Engine: { EngineVersion } },
-    Status: { State },
-  });
-  const last = { name: 'h', facts: factsOf(''), info: { ...member('a'), ServerVersion: '0.10.0+aaaa' } };
-  const fresh = { name: 'i', facts: factsOf('') };
-  expect(ageObstacles([last, fresh], [node('0.11.0', 'ready'), node('', 'unknown'), node('0.9.0', 'down')])).toEqual(
-    [],
-  );
-  expect(ageObstacles([last], [node('0.9.0', 'ready')])[0]).toBe('x: it has 0.9.0');
 });

@@ -1,8 +1,20 @@
 /** The shell scripts that `install` runs on a host, and the reader of what they print. Pure. */
+import { X509Certificate } from 'node:crypto';
 import { readyLine } from '../../client/ssh/login.ts';
 import { shellArgument } from '../../lib/text.ts';
 import { defaultDataDir } from '../../model/api-socket.ts';
 import { parseForeignPorts, vxlanScript } from '../../model/networks/foreign-vxlan.ts';
+import { type Subject, subjectOf } from '../../pki/certificate.ts';
+
+/**
+ * What `install` leaves on a host whose daemon it stops, until it has started all daemons again.
+ */
+export interface Pause {
+  /** The path of the backup file on the user's machine. */
+  readonly backup: string;
+  /** The names of the hosts that restart together, by the ids of their nodes. */
+  readonly hosts: Readonly<Record<string, string>>;
+}
 
 export interface Facts {
   readonly hostname: string;
@@ -17,6 +29,9 @@ export interface Facts {
   readonly hasSocket: boolean;
   /** The host's data directory is that of a cluster's member. */
   readonly hasIdentity: boolean;
+  /** The node that the host's certificate names, which a stopped daemon cannot say. */
+  readonly node: Subject | undefined;
+  readonly pause: Pause | undefined;
   /** The address that the host's settings say to advertise, or empty. */
   readonly ownAddress: string;
   /** The active firewall: `ufw`, `firewalld`, or empty. */
@@ -35,6 +50,9 @@ const lock = '/run/tscluster-install.lock';
  * The file survives a power cut.
  */
 const haproxyNote = '/var/lib/tscluster-install.haproxy';
+/** Holds the package and the {@link Pause} of a restart of all daemons. It survives a power cut. */
+const pauseFolder = '/var/lib/tscluster-install';
+const stagedFile = `${pauseFolder}/tscluster.deb`;
 /** How long to wait for a lock. A new cloud host often runs apt by itself. */
 const lockLimitS = 600;
 
@@ -67,6 +85,8 @@ echo "version $(tscluster --version | cut -d ' ' -f 3)"
 data=$(setting DATA_DIR) prefix=$(setting CONTAINERD_NAMESPACE)
 : "\${data:=${defaultDataDir}}" "\${prefix:=tscluster}"
 if [ -e "$data/identity.json" ]; then echo identity; else ${vxlanScript}; fi
+echo "certificate $(grep -o '"certPem": *"[^"]*' "$data/identity.json" | cut -d '"' -f 4 | base64 -w 0)"
+echo "pause $(cat ${pauseFolder}/pause)"
 echo "advertise $(setting ADVERTISE_ADDR)"
 grep -qx ENABLED=yes /etc/ufw/ufw.conf && echo firewall ufw
 systemctl is-active --quiet firewalld && echo firewall firewalld
@@ -91,12 +111,31 @@ export function parseFacts(output: string): Facts {
     hasArchive: has('archive'),
     hasSocket: has('socket'),
     hasIdentity: has('identity'),
+    node: parseNode(value('certificate')),
+    pause: parsePause(value('pause')),
     ownAddress: value('advertise'),
     firewall: value('firewall'),
     addresses: rows.filter(([key]) => key === 'address').map(([, address = '', name = '']) => ({ name, address })),
     tailscaleAddresses: rows.filter(([key]) => key === 'tailscale').map(([, address = '']) => address),
     foreignPorts: parseForeignPorts(output),
   };
+}
+
+function parseNode(encoded: string): Subject | undefined {
+  try {
+    return subjectOf(new X509Certificate(Buffer.from(encoded, 'base64').toString().replaceAll('\\n', '\n')));
+  } catch {
+    return undefined;
+  }
+}
+
+function parsePause(encoded: string): Pause | undefined {
+  try {
+    const { backup, hosts } = JSON.parse(Buffer.from(encoded, 'base64').toString()) as Partial<Pause>;
+    return typeof backup === 'string' && hosts instanceof Object ? { backup, hosts } : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 /**
@@ -136,13 +175,13 @@ patiently() {
  * are not ours. Downgrades are allowed, because builds of one version may replace each other in any
  * order.
  */
-export function aptScript(limitS: number): string {
+export function aptScript(limitS: number, flags = ''): string {
   return `${patienceScript(limitS)}
 export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 finish_dpkg() { [ -z "$(ls "\${status%/*}/updates")" ] || dpkg --force-confold --configure --pending; }
 patiently finish_dpkg
 for _ in 1 2 3; do patiently apt-get -q update && break; sleep 10; done
-patiently apt-get -qy -o Dpkg::Options::=--force-confold \\
+patiently apt-get -qy -o Dpkg::Options::=--force-confold ${flags} \\
   --install-recommends --no-remove --allow-downgrades --reinstall install "$1"`;
 }
 
@@ -162,20 +201,93 @@ rm ${note}`;
 }
 
 /**
- * Returns the script that installs the package which it reads from its input. Once the package has
- * arrived, the script goes on even if the connection is lost.
+ * Makes a folder that goes when the script ends. It is not in /var/tmp, where hardened hosts run no
+ * program. From here on, the script goes on even if the connection is lost.
  */
-export function installScript(sha256: string): string {
-  const logged = `exec </dev/null >${aptLog} 2>&1\n${avoidIdleHaproxy(aptScript(lockLimitS), haproxyNote)}`;
-  return `trap '' HUP
-folder=$(mktemp -d /var/tmp/tscluster-install.XXXXXX) || exit
+const temporaryFolder = `trap '' HUP
+folder=$(mktemp -d ${pauseFolder}.XXXXXX) || exit
 trap 'rm -rf "$folder"' EXIT
 fail() { rm -rf "$folder"; echo "$1" >&2; exit 1; }
-file=$folder/tscluster.deb
-cat >"$file" && echo "${sha256}  $file" | sha256sum --check --status || fail 'the package did not arrive whole'
-chmod -R a+rX "$folder"
-flock -o -w ${lockLimitS} ${lock} sh -c ${shellArgument(logged)} sh "$file" ||
+file=$folder/tscluster.deb`;
+
+/** Returns the lines that write the output of `source` to `$file`, and verify it. */
+function receivePackage(sha256: string, source = 'cat'): string {
+  return `${source} >"$file" && echo "${sha256}  $file" | sha256sum --check --status ||
+  fail 'the package did not arrive whole: check the connection, and the free space in /var/lib'`;
+}
+
+/** Returns the lines that run `script` on the package in `$file`, with the lock and the log. */
+function runApt(script: string): string {
+  return `chmod -R a+rX "$folder"
+flock -o -w ${lockLimitS} ${lock} sh -c ${shellArgument(`exec </dev/null >${aptLog} 2>&1\n${script}`)} sh "$file" ||
   fail "$(echo 'apt-get failed. The end of ${aptLog}:'; tail -n 15 ${aptLog} | tail -c 1500)"`;
 }
 
+const installation = runApt(avoidIdleHaproxy(aptScript(lockLimitS), haproxyNote));
+
+/** Returns the script that installs the package which it reads from its input. */
+export function installScript(sha256: string): string {
+  return `${temporaryFolder}\n${receivePackage(sha256)}\n${installation}`;
+}
+
+/**
+ * Returns the script that keeps the package from its input for `installStagedScript`. It has apt
+ * download what the package needs, so that a mirror's failure shows while the daemons still run.
+ */
+export function stageScript(sha256: string): string {
+  return `${temporaryFolder}
+${receivePackage(sha256)}
+${runApt(aptScript(lockLimitS, '--download-only'))}
+mkdir -p ${pauseFolder} && mv "$file" ${stagedFile}`;
+}
+
+/** Returns the script that installs the package of `stageScript`, and starts no daemon. */
+export function installStagedScript(sha256: string): string {
+  return `${temporaryFolder}
+${receivePackage(sha256, `cat ${stagedFile}`)}
+export TSCLUSTER_NO_START=1
+${installation}`;
+}
+
+/**
+ * Returns the script in which the package's program verifies a backup, without being installed. Its
+ * input is a line with the secret, the backup, and the package. Hosts of 0.8.0 may lack libatomic1.
+ */
+export function verifyScript(sha256: string, backupBytes: number): string {
+  return `${temporaryFolder}
+read -r secret && cat >"$folder/input" && head -c ${backupBytes} "$folder/input" >"$folder/backup"
+${receivePackage(sha256, `tail -c +${backupBytes + 1} "$folder/input"`)}
+cd "$folder" && dpkg-deb -x "$file" . || fail 'the package cannot be unpacked: check the free space in /var/lib'
+lib=usr/lib/tscluster
+if ! $lib/node --version >/dev/null 2>&1; then
+  { apt-get -qq download libatomic1 && dpkg-deb -x libatomic1_*.deb .; } >/dev/null 2>&1
+  LD_LIBRARY_PATH=$(dirname "$folder"/usr/lib/*/libatomic.so.1); export LD_LIBRARY_PATH
+  said=$($lib/node --version 2>&1) || fail "$said: run \\"apt-get update && apt-get install libatomic1\\" there"
+fi
+export TMPDIR="$folder" NODE_DISABLE_COMPILE_CACHE=1
+said=$(echo "$secret" | $lib/node --no-warnings -- $lib/dist/cli/main.js -H "unix://$folder/none" backup verify backup 2>&1) ||
+  fail "$(printf '%s\\n' "$said" | tail -c 1500)"`;
+}
+
+/**
+ * Returns a script that runs `command` when a line arrives, even if the connection is lost then.
+ * The lock makes the next run wait for it.
+ */
+function onSignal(command: string): string {
+  return `trap '' HUP\nread -r _ && flock -o -w ${lockLimitS} ${lock} sh -c ${shellArgument(command)}`;
+}
+
+/** Returns the script that records the pause, and then stops the daemon. */
+export function stopScript(pause: Pause): string {
+  const encoded = Buffer.from(JSON.stringify(pause)).toString('base64');
+  const [file, draft] = [`${pauseFolder}/pause`, `${pauseFolder}/pause.new`];
+  return onSignal(`mkdir -p ${pauseFolder} && echo ${encoded} >${draft} && sync ${draft} &&
+mv ${draft} ${file} && sync ${pauseFolder} && systemctl stop tscluster`);
+}
+
+/**
+ * Not `start`: a host that has rebooted during the pause runs a daemon of before the installation.
+ */
+export const startScript = onSignal('systemctl restart tscluster');
+export const endPauseScript = `rm -rf ${pauseFolder}`;
 export const journalScript = 'journalctl --quiet --no-pager --unit tscluster --lines 20';

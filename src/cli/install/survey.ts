@@ -1,12 +1,12 @@
-/** The first half of `install`: looks at all hosts and their cluster, and installs nothing. */
+/** The first part of `install`: looks at all hosts and their cluster, and installs nothing. */
 import { type ApiInfo, type Client, ConnectionError } from '../../client/index.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import type { Host } from './host.ts';
 import { notYet, patiently, steadyNodes } from './patience.ts';
+import { stoppedObstacles, unnamedObstacles } from './pause.ts';
 import {
-  ageObstacles,
   clusterObstacles,
   foundingObstacles,
   type Goal,
@@ -15,7 +15,6 @@ import {
   type Seen,
   vxlanObstacles,
 } from './plan.ts';
-import { factsScript, parseFacts } from './scripts.ts';
 
 export interface Target extends Seen {
   readonly host: Host;
@@ -34,19 +33,19 @@ export interface Survey {
  */
 const electionLimitMs = 15_000;
 
+export interface SurveyOptions {
+  readonly goal: Goal;
+  /** The manager of `-H`. */
+  readonly given: Client | undefined;
+}
+
 /**
- * Examines the hosts and their cluster. `given` is the manager of `-H`.
+ * Examines the cluster of the hosts that `examineHosts` has found.
  * Errors: a `CliError` that lists the obstacles.
  */
-export async function survey(
-  ctx: Context,
-  hosts: readonly Host[],
-  { goal, given }: { readonly goal: Goal; readonly given: Client | undefined },
-): Promise<Survey> {
-  const found = await examineAll(ctx, hosts, goal);
-  refuse(ageObstacles(found, []));
-  const entered = found.some(isLocked) ? await askForKey(ctx) : undefined;
-  const targets = await Promise.all(found.map(async (one) => (isLocked(one) ? unlock(ctx, one, entered ?? '') : one)));
+export async function survey(ctx: Context, found: readonly Target[], { goal, given }: SurveyOptions): Promise<Survey> {
+  refuse(stoppedObstacles(found));
+  const { targets, entered } = await unlockAll(ctx, found);
   const managers = targets.filter(({ info }) => info?.Swarm.ControlAvailable === true);
   const manager = given ?? managers[0]?.host.client;
   if (manager === undefined) {
@@ -56,12 +55,14 @@ export async function survey(
   }
   // Ping once outside `patiently`, so that a login that fails is not repeated.
   await manager.ping();
-  const nodes = await patiently(ctx.clock, () => steadyNodes(manager), electionLimitMs).catch((error: unknown) => {
+  // Managers that have all just restarted get the time of a whole step.
+  const limitMs = targets.some(({ facts }) => facts.pause !== undefined) ? undefined : electionLimitMs;
+  const nodes = await patiently(ctx.clock, () => steadyNodes(manager), limitMs).catch((error: unknown) => {
     throw refusal(messageOf(error).split('\n'));
   });
-  refuse(ageObstacles([], nodes));
   const { Swarm } = await patiently(ctx.clock, () => manager.info());
   refuse([...clusterObstacles(targets, nodes), ...vxlanObstacles(targets, goal, Swarm.Cluster)]);
+  refuse(unnamedObstacles(targets, nodes, goal.release));
   const restartsManager = managers.some((one) => !isCurrent(one, goal.release));
   const unlockKey = restartsManager ? await patiently(ctx.clock, () => manager.swarm.unlockKey()) : '';
   // Make sure that the user has the key: if this run breaks off, only the user's own copy unlocks a
@@ -71,14 +72,17 @@ export async function survey(
   return { targets, manager, unlockKey };
 }
 
-/** Examines one host after the other, because ssh may ask questions. */
-async function examineAll(ctx: Context, hosts: readonly Host[], goal: Goal): Promise<readonly Target[]> {
+/**
+ * Examines one host after the other, because ssh may ask questions.
+ * Errors: a `CliError` that lists the obstacles.
+ */
+export async function examineHosts(ctx: Context, hosts: readonly Host[], goal: Goal): Promise<readonly Target[]> {
   const targets: Target[] = [];
   const obstacles: string[] = [];
   for (const host of hosts) {
     ctx.stderr.write(`${host.name}: checking\n`);
     try {
-      const facts = parseFacts(await host.run(factsScript(host.address.path)));
+      const facts = await host.readFacts();
       const info = facts.hasSocket && (await answers(host)) ? await settledInfo(ctx, host) : undefined;
       const target = { host, name: host.name, facts, info };
       const obstacle = hostObstacle(target, goal);
@@ -124,16 +128,34 @@ async function askForKey(ctx: Context): Promise<string> {
 }
 
 /**
- * Unlocks a manager, which cannot say which cluster it is in while it is locked. An interrupted run
- * may have left the manager locked.
+ * Unlocks the locked managers, which cannot say which cluster they are in. An interrupted run may
+ * have left them locked. `entered` is the key, if it was asked for.
  */
-async function unlock(ctx: Context, target: Target, key: string): Promise<Target> {
-  ctx.stderr.write(`${target.name}: unlocking\n`);
-  await target.host.client.swarm.unlock(key);
-  return { ...target, info: await settledInfo(ctx, target.host) };
+async function unlockAll(
+  ctx: Context,
+  found: readonly Target[],
+): Promise<{ readonly targets: readonly Target[]; readonly entered?: string }> {
+  const locked = found.filter(isLocked);
+  if (locked.length === 0) return { targets: found };
+  try {
+    const entered = await askForKey(ctx);
+    const unlock = async (target: Target): Promise<Target> => {
+      ctx.stderr.write(`${target.name}: unlocking\n`);
+      await target.host.client.swarm.unlock(entered);
+      return { ...target, info: await settledInfo(ctx, target.host) };
+    };
+    return {
+      targets: await Promise.all(found.map(async (target) => (isLocked(target) ? unlock(target) : target))),
+      entered,
+    };
+  } catch (error) {
+    const names = locked.map(({ name }) => name).join(', ');
+    throw new CliError(`Error: ${messageOf(error).replace(/^Error: /, '')}
+Run "tscluster unlock" on ${names}. After that, the same command completes the work.`);
+  }
 }
 
-function refuse(obstacles: readonly string[]): void {
+export function refuse(obstacles: readonly string[]): void {
   if (obstacles.length > 0) throw refusal(obstacles);
 }
 
