@@ -1,8 +1,7 @@
 import { execFileSync } from 'node:child_process';
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { selfId } from '../../../api/testing/fake-node.ts';
-import { Client } from '../../../client/client.ts';
 import { memoryDescription } from '../../../worker/executor/memory.ts';
 import { MemoryVolumes } from '../../../worker/executor/memory-volumes.ts';
 import { assignedTask } from '../../../worker/testing/tasks.ts';
