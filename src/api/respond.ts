@@ -84,7 +84,7 @@ function describeLargeBody({ routeOptions: { bodyLimit, url = '' } }: FastifyReq
   const limit = `Request body is too large: the limit is ${bodyLimit / 2 ** 20} MiB`;
   if (url.startsWith('/tscluster/plan/'))
     return `${limit} for all that a deploy changes, and secrets, configs and uploads count a third more than their size. Add them in several deploys, or create them first and mark them as external`;
-  return url === '/tscluster/restore' ? limit : `${limit}. Put large data into an image or a volume`;
+  return url.startsWith('/tscluster/restore') ? limit : `${limit}. Put large data into an image or a volume`;
 }
 
 /** Returns the status that Fastify's own errors (body too large and the like) carry, else 500. */

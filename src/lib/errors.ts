@@ -53,6 +53,11 @@ export class ClusterError extends Error {
   }
 }
 
+/** Lists `error` and its causes, outermost first. */
+export function causesOf(error: unknown): readonly NodeJS.ErrnoException[] {
+  return error instanceof Error ? [error, ...causesOf(error.cause)] : [];
+}
+
 export function invalid(message: string, details?: ErrorDetails): ClusterError {
   return new ClusterError('invalid', message, { details });
 }

@@ -16,8 +16,7 @@ type Found = SurveyedManager & { readonly state?: GroupState };
 
 const emptyLogMessage =
   'this manager has no copy of the cluster\'s state: run "tscluster recover" on another manager. ' +
-  'If none is left, stop this daemon, move identity.json in its data directory aside, start it, ' +
-  'and run "tscluster restore" with a backup';
+  'If none is left, run "tscluster restore" here with a backup';
 
 /**
  * Queries all other managers. The caller adds the report's locally known fields. Errors:
@@ -42,7 +41,8 @@ export async function survey(options: SurveyOptions): Promise<Pick<RecoveryRepor
 async function ask(options: SurveyOptions, addr: string): Promise<GroupState | undefined> {
   const peer = options.dialer.dial(addr);
   try {
-    return await peer.compareGroups(groupOf(options));
+    const state = await peer.compareGroups(groupOf(options));
+    return state.hasNoRaft === true ? undefined : state;
   } catch {
     return undefined;
   } finally {

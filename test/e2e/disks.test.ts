@@ -17,7 +17,7 @@ import {
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { beCalm, containerMap, formCluster, leaderOf, running } from './cluster.ts';
+import { beCalm, containerMap, formCluster, leaderOf, nodeTable, running } from './cluster.ts';
 import { configNames, recoveryReport, untilManagers } from './disasters.ts';
 import { execute, type Host, Hosts, hangMs, must, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
@@ -244,20 +244,13 @@ test('the only manager is told how to restore a backup in place, which keeps the
 
   const snapshot = newest(inData(host, 'raft/snapshots'), '.snap');
   writeFileSync(snapshot, readFileSync(snapshot).fill(0, 100, 110));
-  expect(await refusalOf(host)).toMatch(new RegExp(`${snapshot} is damaged.*only manager.*identity.json.*restore`));
-  for (const name of ['raft', 'identity.json']) moveAside(host, name);
+  expect(await refusalOf(host)).toMatch(new RegExp(`${snapshot} is damaged.*only manager.*restore`));
+  moveAside(host, 'raft');
   await host.start();
-  await host.ok(['restore', backup], token);
+  await host.ok(['restore', '--force', backup], token);
   await write(host, 'restored');
-  const info = (of: Host) => must('curl', ['-s', '--unix-socket', of.socket, 'http://localhost/info']);
-  const { NodeID } = JSON.parse(await info(host)).Swarm;
-  for (const worker of hosts.hosts.slice(1))
-    await until(`${worker.name} follows it`, async () => (await info(worker)).includes(NodeID) || undefined);
   expect(await configNames(host)).toContain('backed-up');
-  await until('it has routes to all three earlier nodes', async () => {
-    const { stdout } = await host.run('ip', ['route']);
-    return stdout.match(/ via \S+ dev ing0/g)?.length === 3 || undefined;
-  });
+  expect((await nodeTable(host)).map(({ hostname }) => hostname)).toEqual(['n1', 'n2', 'n3']);
   const ofOthers = (map: string) => map.split('\n').slice(1);
   expect(ofOthers(await containerMap(hosts))).toEqual(ofOthers(containersBefore));
 });

@@ -6,7 +6,7 @@ import { writeAtomically } from '../../src/lib/atomic-file.ts';
 import { realClock, realRandom } from '../../src/lib/real.ts';
 import { openRaftStorage } from '../../src/manager/raft/storage.ts';
 import { openDataDir } from '../../src/node/daemon/data-dir.ts';
-import { removeRaftFiles } from '../../src/node/member/manager-role.ts';
+import { completeRestore, prepareRestore, removeRaftFiles } from '../../src/node/recovery/raft-folders.ts';
 import { Backups } from '../../src/node/recovery/state-files.ts';
 import { IdentityStore } from '../../src/pki/identity-store.ts';
 import { newDataKey } from '../../src/pki/sealer.ts';
@@ -53,7 +53,7 @@ test('a new data directory, with the folders above it', async () => {
 
 describe("Raft's", () => {
   /** The lock means nothing after a boot, and nothing reads a draft or a folder that was set aside. */
-  const needless = /\/lock |\.tmp |^raft\.gone /;
+  const needless = /\/lock |\.tmp |^raft\.gone |^restoring returns/;
   const hardState = { term: 1, vote: 1, commit: 0 };
   const conf = { voters: [1], learners: [], outgoing: [], learnersNext: [], autoLeave: false };
 
@@ -95,6 +95,15 @@ describe("Raft's", () => {
     const { log, dataDir, expectSynced } = await openStorage();
     await log.close();
     await expectSynced(removeRaftFiles(dataDir));
+  });
+
+  test('files that a restore has prepared, and their exchange with the earlier ones', async () => {
+    const { log, dataDir, options, expectSynced } = await openStorage();
+    await log.close();
+    const prepared = openRaftStorage({ ...options, directory: await prepareRestore(dataDir, 7) });
+    await expectSynced(prepared.log.open());
+    await prepared.log.close();
+    await expectSynced(completeRestore(dataDir, 7));
   });
 });
 

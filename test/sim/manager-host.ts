@@ -18,7 +18,9 @@ import type { Store } from '../../src/manager/store/port.ts';
 import { MemoryStore } from '../../src/manager/store/store.ts';
 import { defaultClusterSpec } from '../../src/model/defaults.ts';
 import { readableKinds } from '../../src/model/kinds.ts';
+import { rewriteInPlace } from '../../src/node/recovery/in-place.ts';
 import { recordRecovery } from '../../src/node/recovery/recovery.ts';
+import type { Present } from '../../src/node/recovery/undone.ts';
 import { openBackup } from '../../src/pki/backup.ts';
 import { createAuthority } from '../../src/pki/root.ts';
 import { memoryDescription } from '../../src/worker/executor/memory.ts';
@@ -185,14 +187,16 @@ export class ManagerHost {
 
   /**
    * Like `tscluster restore` on a machine that replaces this one. `isNewNode`: the backup does not
-   * know its id, as with a real one. Only a host with an agent can then report.
+   * know its id, as with a real one. Only a host with an agent can then report. With
+   * `present`, the restore is one in place.
    */
-  async restore(file: Uint8Array, isNewNode = false): Promise<void> {
+  async restore(file: Uint8Array, isNewNode = false, present?: Present): Promise<void> {
     this.crash();
     const { clock } = this.#world;
     const store = new MemoryStore({ proposer: null, now: () => clock.now() });
     await store.restore(openBackup(file, managerToken).snapshot());
     if (isNewNode) await store.transact((tx) => tx.remove('node', this.name));
+    if (present !== undefined) await rewriteInPlace(store, { nodeId: this.name, madeAt: 0, present });
     const raftId = store.view.cluster()?.nextRaftId ?? 0;
     this.#founder = false;
     this.disk.wipe();

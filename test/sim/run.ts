@@ -91,9 +91,10 @@ export class Run {
     const { backend } = world.leader()?.process?.manager ?? expect.fail();
     const backup = backend.backup().then(buffer);
     await finish(backup);
-    return async () => {
+    return async ({ inPlace = false } = {}) => {
+      const present = inPlace ? { view: this.view, tasks: [...this.view.list('task')] } : undefined;
       for (const manager of world.managers) manager.crash();
-      await finish(world.managers[0].restore(await backup));
+      await finish(world.managers[0].restore(await backup, false, present));
       await this.until('it leads', () => world.leader());
     };
   }

@@ -30,6 +30,8 @@ export function limitNode(node: NodeBackend, accessId: string): NodeBackend {
     leave: refuse,
     recover: refuse,
     restore: refuse,
+    previewRestore: refuse,
+    restoreInPlace: refuse,
     restoreFrom: refuse,
     rehearse: refuse,
     unlock: refuse,

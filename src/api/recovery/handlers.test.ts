@@ -39,3 +39,21 @@ test('restore takes a file of any size below its limit, on a node that is in no 
   expect(file !== undefined && payload.equals(file)).toBe(true);
   expect(rest).toEqual({ secret: 'a b', listenAddr: '', advertiseAddr: '10.0.0.7', dataPathAddr: 'eth1' });
 });
+
+test('a member previews and restores a file, and takes a running cluster over only when asked', async () => {
+  const api = await TestApi.make();
+  const headers = { 'content-type': 'application/octet-stream', 'x-backup-secret': 's' };
+  const post = (path: string) =>
+    api.send({ method: 'POST', url: `/v1.50/tscluster/restore/${path}`, headers, payload: Buffer.alloc(3 << 20) });
+  const preview = {
+    CreatedAt: '1970-01-01T00:00:00.000Z',
+    Changes: [expect.any(String)],
+    Stopped: [],
+    IsRestored: false,
+  };
+  expect((await post('preview')).body).toEqual(preview);
+  expect(api.node.restores).toEqual([]);
+  expect((await post('in-place')).body).toEqual({ ...preview, NodeID: expect.any(String), SetAside: '/aside' });
+  await post('in-place?takeOver=true');
+  expect(api.node.restores.map(({ takesOver }) => takesOver)).toEqual([false, true]);
+});

@@ -5,11 +5,12 @@
 
 import { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import { nonEmpty } from '../../lib/defined.ts';
+import { defined, nonEmpty } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
 import { otherBackupsPage } from '../../model/backups/settings.ts';
+import type { ApiRestoredInPlace, ApiRestorePreview } from '../../model/messages/api-types.ts';
 import type { AddressRequest } from '../../model/messages/control.ts';
-import type { RecoveryReport } from '../../model/messages/recovery.ts';
+import type { RecoveryReport, RestoreFile, RestorePreview } from '../../model/messages/recovery.ts';
 import { time } from '../common.ts';
 import { type ApiContext, manager } from '../context.ts';
 import { flag, param } from '../query.ts';
@@ -39,10 +40,19 @@ export function addRecoveryHandlers(app: FastifyInstance, context: ApiContext): 
 
   app.post('/tscluster/restore', { bodyLimit: backupBytesMax }, async (request, reply) => {
     refuseMember(context);
-    const file = request.body;
-    if (!Buffer.isBuffer(file)) throw invalid('the backup is missing');
-    const { nodeId } = await node.restore({ file, secret: secretOf(request), ...addressesOf(request) });
+    const { nodeId } = await node.restore({ ...readFile(request), ...addressesOf(request) });
     return respond.json(reply, nodeId);
+  });
+
+  app.post('/tscluster/restore/preview', { bodyLimit: backupBytesMax }, async (request, reply) =>
+    respond.json(reply, convertPreview(await node.previewRestore(readFile(request)))),
+  );
+
+  app.post('/tscluster/restore/in-place', { bodyLimit: backupBytesMax }, async (request, reply) => {
+    const asked = { ...readFile(request), ...addressesOf(request), takesOver: flag(request, 'takeOver') };
+    const { nodeId, setAside, backup, ...preview } = await node.restoreInPlace(asked);
+    const restored = { ...convertPreview(preview), NodeID: nodeId, SetAside: setAside, ...defined({ Backup: backup }) };
+    return respond.json(reply, restored satisfies ApiRestoredInPlace);
   });
 
   // A rehearsal has its own path, so that a lost parameter never turns it into a restore.
@@ -73,12 +83,15 @@ function addressesOf(request: FastifyRequest): AddressRequest {
   return { listenAddr, advertiseAddr, dataPathAddr: param(request, 'dataPathAddr') };
 }
 
-/**
- * Reads the backup's secret. Clients send it in a header, because query strings are often logged.
- */
-function secretOf({ headers }: FastifyRequest): string {
+/** Reads a backup and its secret. That comes in a header, because query strings are often logged. */
+function readFile({ body: file, headers }: FastifyRequest): RestoreFile {
+  if (!Buffer.isBuffer(file)) throw invalid('the backup is missing');
   const secret = headers['x-backup-secret'];
-  return typeof secret === 'string' ? decodeURIComponent(secret) : '';
+  return { file, secret: typeof secret === 'string' ? decodeURIComponent(secret) : '' };
+}
+
+function convertPreview({ madeAt, changes, stopped, isRestored }: RestorePreview): ApiRestorePreview {
+  return { CreatedAt: time(madeAt), Changes: changes, Stopped: stopped, IsRestored: isRestored };
 }
 
 export function convertReport({ refusal, managers, ledUntil, otherNodes, searchingNodes }: RecoveryReport) {

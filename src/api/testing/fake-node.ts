@@ -145,6 +145,15 @@ export class FakeNode implements NodeBackend {
     return { nodeId: selfId };
   }
 
+  async previewRestore() {
+    return { madeAt: 0, changes: ['secret key is new, and is removed'], stopped: [], isRestored: false };
+  }
+
+  async restoreInPlace(request: Parameters<NodeBackend['restoreInPlace']>[0]) {
+    this.restores.push(request);
+    return { ...(await this.previewRestore()), nodeId: selfId, setAside: '/aside', backup: undefined };
+  }
+
   restoreFrom: NodeBackend['restoreFrom'] = () => Promise.reject(makeNoBackupsError());
   rehearse: NodeBackend['rehearse'] = () => Promise.reject(makeNoBackupsError());
 

@@ -1,5 +1,7 @@
 import { readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { defaultClusterSpec } from '../../model/defaults.ts';
 import { sealBackup } from '../../pki/backup.ts';
@@ -152,6 +154,30 @@ test('restore sends the backup and the secret that opens it, and prints the ways
   expect(stderr).toMatch(
     /^This restore replaces the cluster.* --rehearse .*\nWARNING: .* revoked .*: ci\. .*\nWARNING: it is behind NAT\n$/,
   );
+});
+
+test('on a member, restore lists what goes back, and a script needs --force', async () => {
+  const token = `SWMTKN-1-${'a'.repeat(50)}-${'b'.repeat(25)}`;
+  const cluster = { id: 'c', rootCa: { joinTokens: { manager: token } } };
+  writeFileSync(join(daemon.dir, 'a.backup'), await buffer(sealBackup(cluster, Readable.from([]), 0)));
+  const preview = { CreatedAt: '2026-01-01T00:00:00.000Z', Changes: ['service db goes back to db:1'], Stopped: ['db'] };
+  daemon
+    .on('GET', '/_ping', () => ({}))
+    .on('GET', '/info', () => ({ Swarm: { NodeID: 'n1' } }))
+    .on('GET', '/tscluster/access', () => [])
+    .on('GET', '/swarm', () => ({ Spec: {} }))
+    .on('POST', '/tscluster/restore/preview', () => preview)
+    .on('POST', '/tscluster/restore/in-place', () => ({ ...preview, NodeID: 'n1', SetAside: '/data/set-aside/x' }));
+  const refused = await daemon.run(['restore', 'a.backup'], { stdin: token });
+  expect([refused.code, refused.stderr]).toEqual([
+    1,
+    expect.stringMatching(/ {2}service db goes back.*\n.*add --force/),
+  ]);
+  expect(daemon.posts().map(({ path }) => path)).toEqual(['/tscluster/restore/preview']);
+  const { code, stdout } = await daemon.run(['restore', '--force', 'a.backup'], { stdin: token });
+  expect([code, stdout]).toEqual([0, expect.stringMatching(/set-aside\/x.*tscluster service start db\n/s)]);
+  expect(daemon.posts().at(-1)).toMatchObject({ path: '/tscluster/restore/in-place' });
+  expect(daemon.posts().at(-1).query).not.toHaveProperty('takeOver');
 });
 
 test('a daemon that knows no rehearsal gets no request that it could take for a restore', async () => {

@@ -202,23 +202,32 @@ function difference(base: Document, next: Document): { changed: Document; droppe
   return { changed, dropped };
 }
 
-export function decodeEntry(bytes: Uint8Array, interner: Interner): DecodedEntry {
+export interface Reading {
+  /** Leaves out the tables of later releases, and lets their kinds pass. */
+  readonly skipsUnknown?: boolean;
+}
+
+export function decodeEntry(bytes: Uint8Array, interner: Interner, { skipsUnknown }: Reading = {}): DecodedEntry {
   const lines = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('utf8').split('\n');
   const header = parseObject(lines[0] ?? '') as { v?: unknown; now?: unknown; shared?: unknown; origin?: Origin };
-  if (header.v !== formatVersion) throw tooNew(`an entry of format ${String(header.v)}`);
+  if (header.v !== formatVersion) throw new TooNewError(`an entry of format ${String(header.v)}`);
   if (typeof header.now !== 'number' || typeof header.shared !== 'number')
     throw malformed('a header without time or count');
   if (lines.length !== header.shared + 2) throw malformed(`${lines.length} lines, ${header.shared} shared values`);
   const shared = lines.slice(1, -1).map((text) => interner.intern(text));
   const rows: unknown = JSON.parse(lines[lines.length - 1] ?? '');
   if (!Array.isArray(rows)) throw malformed('changes that are no list');
-  return { now: header.now, origin: header.origin, changes: rows.map((row) => decodeChange(row, shared)) };
+  const known = skipsUnknown ? rows.filter((row) => Array.isArray(row) && isTable(row[1])) : rows;
+  const changes = known.map((row) => decodeChange(row, shared));
+  if (!skipsUnknown)
+    for (const change of changes) if (change.action !== 'remove') refuseUnknownKinds(change.table, change.object);
+  return { now: header.now, origin: header.origin, changes };
 }
 
 function decodeChange(row: unknown, shared: readonly object[]): DecodedChange {
   if (!Array.isArray(row)) throw malformed('a change that is no list');
   const [action, table, id, third, fourth, fifth] = row as readonly unknown[];
-  if (!isTable(table)) throw tooNew(`the table ${String(table)}`);
+  if (!isTable(table)) throw new TooNewError(`the table ${String(table)}`);
   if (typeof id !== 'string') throw malformed('a change without an id');
   if (action === 'c') {
     const newest = typeof fourth === 'string' ? { newest: fourth } : {};
@@ -230,13 +239,12 @@ function decodeChange(row: unknown, shared: readonly object[]): DecodedChange {
   if (action === 'u') return { action: 'update', table, id, expected: third, object };
   if (action === 'p')
     return { action: 'patch', table, id, expected: third, object, dropped: (fifth as string[] | undefined) ?? [] };
-  throw tooNew(`the action ${String(action)}`);
+  throw new TooNewError(`the action ${String(action)}`);
 }
 
 function revive(table: TableName, value: unknown, shared: readonly object[]): Document {
   if (!isDocument(value)) throw malformed('a change without an object');
   resolveShared(table, value, shared);
-  refuseUnknownKinds(table, value);
   return value;
 }
 
@@ -246,7 +254,7 @@ function revive(table: TableName, value: unknown, shared: readonly object[]): Do
  */
 export function refuseUnknownKinds(table: TableName, { kinds }: Document): void {
   if (table !== 'cluster' || !Array.isArray(kinds)) return;
-  for (const kind of kinds) if (!readableKinds().includes(kind)) throw tooNew(`the kind ${String(kind)}`);
+  for (const kind of kinds) if (!readableKinds().includes(kind)) throw new TooNewError(`the kind ${String(kind)}`);
 }
 
 export function isTable(value: unknown): value is TableName {
@@ -268,11 +276,18 @@ export function parseObject(text: string): Document {
   return value;
 }
 
-/** Returns the error for something that a later version wrote. See `design/versions.md`. */
-export function tooNew(what: string): ClusterError {
-  return malformed(
-    `${what} is unknown to this version, which is older than the cluster: upgrade tscluster on this host`,
-  );
+/** The error for something that a later version wrote. See `design/versions.md`. */
+export class TooNewError extends ClusterError {
+  /** Such as `the kind routes`. */
+  readonly unknown: string;
+
+  constructor(unknown: string) {
+    super(
+      'internal',
+      `cannot read stored state: ${unknown} is unknown to this version, which is older than the cluster: upgrade tscluster on this host`,
+    );
+    this.unknown = unknown;
+  }
 }
 
 export function malformed(what: string, cause?: unknown): ClusterError {

@@ -8,7 +8,7 @@
 import { LineSplitter } from '../../lib/chunks.ts';
 import type { TableName } from '../../model/objects.ts';
 import { tableNames } from '../../model/objects.ts';
-import type { Document } from './codec.ts';
+import type { Document, Reading } from './codec.ts';
 import {
   Interner,
   isTable,
@@ -17,7 +17,7 @@ import {
   refuseUnknownKinds,
   resolveShared,
   SharedWriter,
-  tooNew,
+  TooNewError,
 } from './codec.ts';
 import { deepFreeze } from './freeze.ts';
 import type { Row } from './state.ts';
@@ -72,8 +72,12 @@ export interface Restored {
 }
 
 /** Reads a snapshot into a new state; throws when it is damaged, cut short or of a later format. */
-export async function deserialise(chunks: AsyncIterable<Uint8Array>, interner: Interner): Promise<Restored> {
-  const reader = new SnapshotReader(interner);
+export async function deserialise(
+  chunks: AsyncIterable<Uint8Array>,
+  interner: Interner,
+  reading: Reading = {},
+): Promise<Restored> {
+  const reader = new SnapshotReader(interner, reading);
   const tooLong = () => malformed('a line without an end');
   const lines = new LineSplitter({ charsMax: lineCharsMax, tooLong, fatal: true });
   for await (const chunk of chunks) {
@@ -88,12 +92,14 @@ class SnapshotReader {
   readonly #shared: object[] = [];
   readonly #interner: Interner;
   #extra: Document | undefined;
-  #table: TableName | undefined;
+  readonly #skipsUnknown: boolean;
+  #table: TableName | 'unknown' | undefined;
   #count = 0;
   #ended = false;
 
-  constructor(interner: Interner) {
+  constructor(interner: Interner, { skipsUnknown = false }: Reading) {
     this.#interner = interner;
+    this.#skipsUnknown = skipsUnknown;
   }
 
   line(line: string): void {
@@ -124,15 +130,15 @@ class SnapshotReader {
 
   #header(line: string): void {
     const header = parseObject(line);
-    if (header['v'] !== formatVersion) throw tooNew(`a snapshot of format ${String(header['v'])}`);
+    if (header['v'] !== formatVersion) throw new TooNewError(`a snapshot of format ${String(header['v'])}`);
     if (typeof header['version'] !== 'number') throw malformed('a snapshot without a version');
     this.#state.version = header['version'];
     this.#extra = (header['extra'] as Document | undefined) ?? {};
   }
 
   #startTable(table: unknown): void {
-    if (!isTable(table)) throw tooNew(`the table ${String(table)}`);
-    this.#table = table;
+    if (!isTable(table) && !this.#skipsUnknown) throw new TooNewError(`the table ${String(table)}`);
+    this.#table = isTable(table) ? table : 'unknown';
   }
 
   #object(document: Document): void {
@@ -140,9 +146,10 @@ class SnapshotReader {
     const { id, meta } = document;
     if (table === undefined || typeof id !== 'string' || typeof meta !== 'object')
       throw malformed('an object out of place');
-    resolveShared(table, document, this.#shared);
-    refuseUnknownKinds(table, document);
-    this.#state.put(table, deepFreeze(document) as unknown as Row);
     this.#count += 1;
+    if (table === 'unknown') return;
+    resolveShared(table, document, this.#shared);
+    if (!this.#skipsUnknown) refuseUnknownKinds(table, document);
+    this.#state.put(table, deepFreeze(document) as unknown as Row);
   }
 }

@@ -41,6 +41,8 @@ export interface Cluster extends StoreObject, RemovedServices {
    * recovery starts a new Raft group, which supersedes the earlier ones.
    */
   readonly recoveredAt?: number;
+  /** When the backup of the last restore in place was made, ms since the epoch. */
+  readonly restoredFrom?: number;
   /**
    * The addresses (`host:port`) of the managers of superseded groups, oldest first. They outlive
    * `node rm`, because a removed manager that starts again must still learn of the recovery.

@@ -1,4 +1,4 @@
-/** What a manager finds out before a recovery. */
+/** What a manager finds out before a recovery or a restore. */
 
 /** The checks made before a cluster that lost its quorum is recovered from this manager. */
 export interface RecoveryReport {
@@ -24,4 +24,29 @@ export interface SurveyedManager {
    * answer.
    */
   readonly changedAt?: number;
+}
+
+export interface RestoreFile {
+  readonly file: Uint8Array;
+  /** Any text with the manager token or the unlock key of the file's time. */
+  readonly secret: string;
+}
+
+/** What a restore on a member would undo. */
+export interface RestorePreview {
+  /** When the backup was made, ms since the epoch. */
+  readonly madeAt: number;
+  readonly changes: readonly string[];
+  /** The names of the services that are restored as stopped. */
+  readonly stopped: readonly string[];
+  /** The node has a leader, and the last restore in place was from this file. */
+  readonly isRestored: boolean;
+}
+
+export interface RestoredInPlace extends RestorePreview {
+  readonly nodeId: string;
+  /** The folder with the node's earlier store and identity. */
+  readonly setAside: string;
+  /** The backup file of the earlier state, if this node could read it and may have been the last. */
+  readonly backup: string | undefined;
 }

@@ -15,12 +15,14 @@ import type {
   AddressRequest,
   FinalBackup,
   InitRequest,
+  InPlaceRequest,
   JoinRequest,
   ManagerBackend,
   NodeBackend,
   NodeInfo,
   ResolvedImage,
 } from '../../model/messages/control.ts';
+import type { RestoredInPlace, RestoreFile, RestorePreview } from '../../model/messages/recovery.ts';
 import { type HostNetwork, planAddresses } from '../../model/networks/address-plan.ts';
 import { unlockIdentity } from '../../pki/autolock.ts';
 import { type OpenedBackup, openBackup } from '../../pki/backup.ts';
@@ -33,14 +35,23 @@ import { GrpcDialer } from '../../rpc/client.ts';
 import type { AgentActivity } from '../../worker/agent/agent.ts';
 import { removeTree } from '../../worker/system/files.ts';
 import { fetchState } from '../recovery/offsite.ts';
+import { asidePath, copyIdentityAside, raftPath, removeRaftFiles } from '../recovery/raft-folders.ts';
 import { aloneIdentity, refuseLiveCluster, restoredManager } from '../recovery/recovery.ts';
 import { buildRehearsalBackup } from '../recovery/rehearsal.ts';
 import { checkTunnelAddress, dataPathOf, nodeAddresses } from './addresses.ts';
 import { admission, withdraw } from './admission.ts';
 import { newCluster } from './founding.ts';
-import { type Bootstrap, raftPath, removeRaftFiles } from './manager-role.ts';
+import type { Bootstrap } from './manager-role.ts';
 import { MemberIdentity } from './member-identity.ts';
-import { lockedMessage, type MemberInfo, Membership, type MembershipOptions, noMember } from './membership.ts';
+import { compareBackup, prepareInPlace } from './member-restore.ts';
+import {
+  lockedMessage,
+  type MemberInfo,
+  Membership,
+  type MembershipOptions,
+  managerReadyMs,
+  noMember,
+} from './membership.ts';
 import { refused } from './refusals.ts';
 import { assertFree, hostAddresses, hostRoutes, interfaceAddresses, remoteAddress } from './system.ts';
 import type { VxlanPorts } from './vxlan-ports.ts';
@@ -162,9 +173,8 @@ export class ClusterNode implements NodeBackend {
   }
 
   async recover(request: AddressRequest): Promise<{ nodeId: string }> {
-    const member = this.#member;
-    if (member === undefined) throw refused('notMember');
-    if (member.identity.membership === 'locked') throw new ClusterError('unavailable', lockedMessage);
+    const member = this.#getUnlockedMember();
+    if (member.isWaiting) throw new ClusterError('unavailable', member.info().error);
     if (member.manager === undefined) throw refused('recoverNeedsManager');
     const { refusal, managers } = await member.manager.backend.surveyRecovery();
     // A sole manager may always recover: that is how it changes its address.
@@ -172,9 +182,7 @@ export class ClusterNode implements NodeBackend {
     return this.#exclusively(async () => {
       // The node may have left or been demoted during the survey.
       if (member !== this.#member) throw refused('notMember');
-      const host = interfaceAddresses();
-      const addresses =
-        request.advertiseAddr === '' ? dataPathOf(request, host) : nodeAddresses(request, this.#options, host);
+      const addresses = this.#resolveNewAddresses(request);
       await member.stop();
       const known = member.identity.current;
       const next = { ...known, ...addresses };
@@ -191,12 +199,53 @@ export class ClusterNode implements NodeBackend {
     });
   }
 
-  async restore({
-    file,
-    secret,
-    ...request
-  }: AddressRequest & { readonly file: Uint8Array; readonly secret: string }): Promise<{ nodeId: string }> {
+  /** Returns the addresses of a member that the request changes. */
+  #resolveNewAddresses(request: AddressRequest): Partial<StoredIdentity> {
+    const host = interfaceAddresses();
+    return request.advertiseAddr === '' ? dataPathOf(request, host) : nodeAddresses(request, this.#options, host);
+  }
+
+  #getUnlockedMember(): Membership {
+    const member = this.#member;
+    if (member === undefined) throw refused('notMember');
+    const { membership } = member.identity;
+    if (membership !== 'member') throw new ClusterError('unavailable', member.info().error || lockedMessage);
+    return member;
+  }
+
+  async restore({ file, secret, ...request }: AddressRequest & RestoreFile): Promise<{ nodeId: string }> {
     return this.#startFrom(async () => openBackup(file, secret), request);
+  }
+
+  async previewRestore(request: RestoreFile): Promise<RestorePreview> {
+    return (await compareBackup(this.#getUnlockedMember(), request, this.#options)).preview;
+  }
+
+  restoreInPlace(request: InPlaceRequest): Promise<RestoredInPlace> {
+    return this.#exclusively(async () => {
+      const { dataDir } = this.#options;
+      const member = this.#getUnlockedMember();
+      const before = member.identity.current;
+      const compared = await compareBackup(member, request, this.#options);
+      const asked = { addresses: this.#resolveNewAddresses(request), takesOver: request.takesOver === true };
+      const next = await prepareInPlace(member, compared, { ...this.#options, ...asked });
+      const backup = await member.finalBackup();
+      await member.stop();
+      const [known, time] = [member.identity.current, next.recoveredAt ?? 0];
+      try {
+        if (known.recoveredAt !== before.recoveredAt) throw refused('takenOver');
+        if (next.listenAddr !== known.listenAddr) await assertFree(next.listenAddr);
+        await copyIdentityAside(dataDir, known, time);
+        await this.#identities.save(next);
+      } catch (error) {
+        await this.#run(known, { isNew: false });
+        throw error;
+      }
+      await this.#run(next, { isNew: false });
+      await this.#member?.manager?.ready(managerReadyMs);
+      const { nodeId } = member.identity.subject;
+      return { ...compared.preview, nodeId, setAside: asidePath(dataDir, time), backup: backup?.file };
+    });
   }
 
   async restoreFrom({ text, at, mustBeWhole, ...request }: RepositoryRequest): ReturnType<NodeBackend['restoreFrom']> {
@@ -231,8 +280,8 @@ export class ClusterNode implements NodeBackend {
       await assertFree(addresses.listenAddr);
       await this.#forget();
       const directory = raftPath(dataDir);
-      const { nodeId, identity, nodes } = await restoredManager(backup, { clock, random, addresses, directory });
-      await refuseLiveCluster(nodes, new GrpcDialer(identity, clock, route));
+      const { nodeId, identity, managers } = await restoredManager(backup, { clock, random, addresses, directory });
+      await refuseLiveCluster(managers, new GrpcDialer(identity, clock, route));
       await this.#begin(identity, { isAlone: true });
       return { nodeId };
     });
@@ -243,7 +292,7 @@ export class ClusterNode implements NodeBackend {
     if (member === undefined) throw refused('notMember');
     if (this.#isBusy) throw refused('busy');
     if (member.identity.membership === 'locked' && !force) throw refused('lockedLeaveNeedsForce');
-    if (member.manager !== undefined && !force) throw refused('leaveNeedsForce');
+    if ((member.manager !== undefined || member.isWaiting) && !force) throw refused('leaveNeedsForce');
     // Exclusive, or the cleanup could delete the identity of a concurrent `init` or `join`.
     return this.#exclusively(async () => {
       const backup = await member.finalBackup();

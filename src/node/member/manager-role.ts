@@ -4,10 +4,7 @@
  * manager. Failed steps are retried until they succeed or the desired role changes.
  */
 
-import { existsSync, readdirSync } from 'node:fs';
-import { rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { syncFolder } from '../../lib/atomic-file.ts';
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
@@ -18,11 +15,13 @@ import type { Internet } from '../../manager/internet.ts';
 import { notifyOfLostState } from '../../manager/notifier/lost-state.ts';
 import { openAlone } from '../../manager/raft/alone.ts';
 import { joinGroup } from '../../manager/raft/join.ts';
+import { findUnknown, type MemberFiles, nameUnknown, readKnownState } from '../../manager/raft/read-only.ts';
 import type { Store } from '../../manager/store/port.ts';
 import type { BlobStore } from '../../model/images/blob-store.ts';
 import type { FinalBackup } from '../../model/messages/control.ts';
 import type { NetworkProblem } from '../../model/objects.ts';
 import type { NodeRole } from '../../model/spec.ts';
+import type { ClusterView } from '../../model/view.ts';
 import { hasCurrentKeys, sealBackup } from '../../pki/backup.ts';
 import { newDataKey } from '../../pki/sealer.ts';
 import type { StoredIdentity } from '../../pki/stored-identity.ts';
@@ -31,6 +30,15 @@ import type { Group, RaftJoinResponse, Route } from '../../rpc/port.ts';
 import type { ProblemSource } from '../../worker/executor/port.ts';
 import type { WithSpareRoom } from '../../worker/system/full-disk.ts';
 import { explainDamage } from '../recovery/disk-errors.ts';
+import {
+  completeRestore,
+  hasLog,
+  raftPath,
+  removeRaftFiles,
+  removeSetAside,
+  sealSetAside,
+  setStoreAside,
+} from '../recovery/raft-folders.ts';
 import { Backups } from '../recovery/state-files.ts';
 import { Autolock } from './autolock.ts';
 import { LocalManager, type LocalManagerOptions } from './local-manager.ts';
@@ -75,6 +83,8 @@ export class ManagerRole implements ProblemSource {
   #manager: LocalManager | undefined;
   /** The role that the managers sent last. */
   #desired: NodeRole | undefined;
+  /** What a later release has put into the store. While it is set, no manager runs. */
+  #unknown: string | undefined;
   #cancelRetry = () => {};
 
   constructor(options: ManagerRoleOptions) {
@@ -106,7 +116,55 @@ export class ManagerRole implements ProblemSource {
     ];
   }
 
+  /** Why this manager waits without Raft. Empty: it does not. */
+  get waitReason(): string {
+    if (this.#unknown === undefined) return '';
+    return `this manager waits, because a later release has written its copy of the cluster's state (${this.#unknown} is unknown to this one). Its containers continue. Upgrade tscluster on this host, or go back by running "tscluster restore" on one manager, with a backup file from before the upgrade`;
+  }
+
+  /** Reads this manager's copy of the state as far as it can. Undefined: nothing can be read. */
+  async readState(): Promise<ClusterView | undefined> {
+    const files = this.#getFiles();
+    const reading = this.#manager?.tail.presumedView() ?? (files && readKnownState(files));
+    const view = await reading?.catch((error: unknown) => {
+      this.#options.log.warn('reading the stored state', { reason: messageOf(error) });
+    });
+    return view?.cluster() === undefined ? undefined : view;
+  }
+
+  #getFiles(): MemberFiles | undefined {
+    const { dataDir, identity, random } = this.#options;
+    const { raft } = identity.current;
+    return raft && hasLog(dataDir) ? { directory: raftPath(dataDir), random, dataKeys: raft.dataKeys } : undefined;
+  }
+
+  /** Whether the store is too new to be opened, which would write to it. The manager then waits. */
+  async #mustWait(): Promise<boolean> {
+    const files = this.#getFiles();
+    if (files !== undefined && this.#unknown === undefined) this.#wait(await findUnknown(files));
+    return this.#unknown !== undefined;
+  }
+
+  #wait(unknown: string | undefined): void {
+    if (unknown === undefined) return;
+    this.#unknown = unknown;
+    this.#options.log.error('the store is too new', { reason: this.waitReason });
+    this.#problemHandlers.emit();
+  }
+
+  /** Stops the daemon after a fault of Raft, unless an entry of a later release has caused it. */
+  #handleFault(error: Error): void {
+    const unknown = nameUnknown(error);
+    if (unknown === undefined) return this.#options.onFatal(error);
+    this.#options.serially(async () => {
+      await this.stop();
+      this.#manager = undefined;
+      this.#wait(unknown);
+    });
+  }
+
   problems(): readonly NetworkProblem[] {
+    if (this.#unknown !== undefined) return [{ message: this.waitReason }];
     const message = this.#manager?.backend.problem() ?? '';
     return message === '' ? [] : [{ kind: 'manager', message }];
   }
@@ -125,9 +183,14 @@ export class ManagerRole implements ProblemSource {
     this.#cancelRetry();
   }
 
-  /** Starts the manager. A node that is not in the Raft group yet joins it first. */
+  /**
+   * Starts the manager, unless its store is too new. A node that is not in the Raft group yet joins
+   * it first.
+   */
   async start(bootstrap?: Bootstrap): Promise<void> {
     const { dataDir, identity, random, serially } = this.#options;
+    await completeRestore(dataDir, identity.current.raft?.recoveredAt ?? 0);
+    if (await this.#mustWait()) return;
     if (bootstrap === undefined) forgetLostLog(this.#options);
     if (identity.current.raft === undefined) {
       await assertFree(identity.current.listenAddr); // before the other managers count on this one
@@ -151,7 +214,7 @@ export class ManagerRole implements ProblemSource {
       nodeId,
       clusterId,
       onObsolete: (obsolete) => serially(() => this.#startAnew(obsolete)),
-      onFatal: (error) => this.#options.onFatal(explain(error)),
+      onFatal: (error) => this.#handleFault(explain(error)),
       ...defined({ bootstrap }),
     }).catch((error: unknown) => Promise.reject(explain(error)));
     this.#manager = manager;
@@ -169,14 +232,19 @@ export class ManagerRole implements ProblemSource {
    * joins the new group like a promoted node.
    */
   async leaveEarlierGroup(): Promise<void> {
-    const { identity, log } = this.#options;
+    const { dataDir, identity, log } = this.#options;
     const { raft, recoveredAt = 0 } = identity.current;
     if (raft === undefined || (raft.recoveredAt ?? 0) >= recoveredAt) return;
     log.warn('the cluster was recovered without this manager, which gives up its own state');
     await this.#manager?.stop();
-    await this.#keepLastState().catch((error) =>
-      log.error('what this manager knew before the recovery is lost', { reason: messageOf(error) }),
-    );
+    if (await this.#mustWait()) {
+      const folder = await setStoreAside(dataDir, identity.current, recoveredAt);
+      log.warn('the store of the later release is set aside', { folder });
+    } else {
+      await this.#keepLastState().catch((error) =>
+        log.error('what this manager knew before the recovery is lost', { reason: messageOf(error) }),
+      );
+    }
     await this.remove();
     // Versions are only comparable within one Raft group.
     const { unlock } = identity.current;
@@ -223,10 +291,17 @@ export class ManagerRole implements ProblemSource {
     }
   }
 
-  /** Takes the manager out of the Raft group and stops it. */
+  /**
+   * Takes the manager out of the Raft group and stops it. A store that is too new for a backup is
+   * set aside, because it may be the last copy.
+   */
   async leave(): Promise<void> {
+    const { dataDir, identity, clock } = this.#options;
     this.#backups.stop();
-    await this.#manager?.leave();
+    if (this.#unknown !== undefined) await setStoreAside(dataDir, identity.current, clock.now());
+    if (this.#manager === undefined) return;
+    await this.#manager.leave();
+    await removeSetAside(dataDir);
   }
 
   /** Stops the manager and keeps its log: it continues after the next start. */
@@ -241,6 +316,7 @@ export class ManagerRole implements ProblemSource {
     const manager = this.#manager;
     if (manager === undefined && identity.current.raft === undefined) return;
     this.#manager = undefined;
+    this.#unknown = undefined;
     this.#problemHandlers.emit();
     this.#backups.stop();
     await manager?.stop();
@@ -250,13 +326,16 @@ export class ManagerRole implements ProblemSource {
   }
 
   #followUnlockKey(manager: LocalManager): void {
-    const { identity, random, log, renewCertificate, serially } = this.#options;
+    const { dataDir, identity, random, log, renewCertificate, serially } = this.#options;
     const autolock = new Autolock({
       manager,
       random,
       log,
       identity: () => identity.current,
-      save: (next) => identity.save(next),
+      save: async (next) => {
+        if (next.unlock?.key) await sealSetAside(dataDir, next.unlock);
+        await identity.save(next);
+      },
       renew: renewCertificate,
       serially: (work) =>
         serially(async () => {
@@ -304,13 +383,14 @@ export class ManagerRole implements ProblemSource {
   }
 
   async #change(desired: NodeRole): Promise<void> {
-    const { identity, renewCertificate } = this.#options;
+    const { dataDir, identity, renewCertificate } = this.#options;
     // Always renew before joining the group: certificates from before a demotion are invalid.
     const joins = desired === 'manager' && this.#manager === undefined;
     if (joins || identity.subject.role !== desired) await renewCertificate();
     const { role } = identity.subject;
     if (role === 'manager' && this.#manager === undefined) await this.start();
     if (role === 'worker') {
+      if (this.#manager !== undefined) await removeSetAside(dataDir);
       await this.remove();
       const { unlock: _, ...unlocked } = identity.current;
       identity.current = unlocked;
@@ -324,14 +404,9 @@ export class ManagerRole implements ProblemSource {
     const { identity } = this.#options;
     if (identity.subject.role !== role) return false;
     return role === 'manager'
-      ? this.#manager !== undefined
+      ? this.#manager !== undefined || this.#unknown !== undefined
       : this.#manager === undefined && identity.current.raft === undefined;
   }
-}
-
-/** Returns the folder with the manager's log and snapshots. */
-export function raftPath(dataDir: string): string {
-  return join(dataDir, 'raft');
 }
 
 /**
@@ -346,27 +421,6 @@ function forgetLostLog({ dataDir, identity, log }: ManagerRoleOptions): void {
   identity.current = rest;
 }
 
-function hasLog(dataDir: string): boolean {
-  const directory = join(raftPath(dataDir), 'log');
-  return existsSync(directory) && readdirSync(directory).some((name) => name.endsWith('.wal'));
-}
-
 function hasOtherManagers({ managers, advertiseAddr }: StoredIdentity): boolean {
   return managers.some(({ addr }) => addr !== advertiseAddr);
-}
-
-/**
- * Removes the manager's log and snapshots. The folder is renamed before it is deleted, so that a
- * crash or a power cut leaves no partial log.
- */
-export async function removeRaftFiles(dataDir: string): Promise<void> {
-  const aside = `${raftPath(dataDir)}.gone`;
-  await rm(aside, { recursive: true, force: true });
-  try {
-    await rename(raftPath(dataDir), aside);
-    await syncFolder(dataDir);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
-  }
-  await rm(aside, { recursive: true, force: true });
 }

@@ -12,9 +12,10 @@ const messages = {
   workerOnly: 'This node is not a swarm manager: a worker is never locked',
   busy: 'This node is joining or leaving a swarm: try again when that is done',
   stopping: 'The daemon is stopping: try again when it has ended',
+  takenOver: 'Another manager was restored or recovered meanwhile, and this node follows it: nothing was restored here',
   notMember: 'This node is not part of a swarm',
   recoverNeedsManager:
-    'This node is a worker and has no copy of the state: run this on a manager that is left. If none is, restore a backup on another machine (tscluster restore)',
+    'This node is a worker and has no copy of the state: run this on a manager that is left. If none is, restore a backup (tscluster restore)',
   leaveNeedsForce:
     'You are attempting to leave the swarm on a node that is participating as a manager. Removing this node may leave the cluster without a quorum: demote it first (tscluster node demote), or use `--force` to leave anyway.',
 };

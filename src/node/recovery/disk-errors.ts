@@ -3,17 +3,12 @@
  * loses no further data.
  */
 import { LogCorrupt, NewerFormat, SealBroken } from 'raft-ts/wal';
-import { ClusterError } from '../../lib/errors.ts';
+import { ClusterError, causesOf } from '../../lib/errors.ts';
 import { shellArgument } from '../../lib/text.ts';
 import type { DaemonOptions } from '../daemon-options.ts';
 import { freeToSpare, spareFolder } from './spare-room.ts';
 
 const runbook = 'See "The daemon does not start" in the runbook';
-
-/** Lists `error` and its causes, outermost first. */
-function causesOf(error: unknown): readonly NodeJS.ErrnoException[] {
-  return error instanceof Error ? [error, ...causesOf(error.cause)] : [];
-}
 
 type Places = Pick<DaemonOptions, 'dataDir' | 'containerd' | 'containerdNamespace'>;
 
@@ -76,7 +71,7 @@ export function explainDamage<E>(error: E, { directory, hasOthers }: RaftFiles):
   if (damage === undefined) return error;
   const step = hasOthers
     ? `If a majority of the managers runs without this one, move ${directory} aside and start the daemon: it gets a new copy from them`
-    : `This is the only manager: move ${directory} and identity.json beside it aside, start the daemon, and run "tscluster restore" with the newest backup`;
+    : `This is the only manager: move ${directory} aside, start the daemon, and run "tscluster restore" with the newest backup`;
   const message = `this manager's copy of the cluster's state in ${directory} cannot be used: ${damage}. ${step}. Keep the rest of the data directory: it contains volumes and backups. ${runbook}`;
   return new ClusterError('failed_precondition', message, { cause: error });
 }

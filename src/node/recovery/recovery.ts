@@ -6,7 +6,6 @@
 import { X509Certificate } from 'node:crypto';
 import { assert } from '../../lib/assert.ts';
 import type { Clock } from '../../lib/clock.ts';
-import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import type { Random } from '../../lib/random.ts';
@@ -40,8 +39,8 @@ export function aloneIdentity({ raft, ...identity }: StoredIdentity, now: number
 
 const earlierManagersMax = 16;
 
-function managerAddrs(nodes: readonly Node[]): readonly string[] {
-  return [...new Set(nodes.flatMap(({ manager }) => manager?.addr ?? []))];
+export function listManagerAddrs(nodes: Iterable<Node>): readonly string[] {
+  return [...new Set([...nodes].flatMap(({ manager }) => manager?.addr ?? []))];
 }
 
 /**
@@ -54,12 +53,12 @@ export function recordRecovery({ nodeId, raftId, addr }: Member, recoveredAt: nu
     await store.transact((tx) => {
       const cluster = tx.cluster();
       if (cluster === undefined || cluster.recoveredAt === recoveredAt) return;
-      const others = managerAddrs([...tx.list('node')].filter(({ id }) => id !== nodeId));
+      const others = listManagerAddrs([...tx.list('node')].filter(({ id }) => id !== nodeId));
       const older = (cluster.earlierManagers ?? []).filter((one) => !others.includes(one));
       const earlierManagers = [...older, ...others].slice(-earlierManagersMax);
       const nextRaftId = Math.max(cluster.nextRaftId, raftId + 1);
       tx.update('cluster', { ...cluster, recoveredAt, earlierManagers, nextRaftId });
-      // Only a restore makes a new node.
+      // Only a restore on a host outside the cluster makes a new node.
       if (tx.get('node', nodeId) === undefined) {
         // The new node counts as unreported, because its host may have been in the cluster before,
         // and still have volumes.
@@ -75,54 +74,69 @@ export function recordRecovery({ nodeId, raftId, addr }: Member, recoveredAt: nu
 export interface Restoring {
   readonly clock: Clock;
   readonly random: Random;
-  readonly addresses: Pick<StoredIdentity, 'listenAddr' | 'advertiseAddr'>;
-  /** The folder for the files of the new Raft group. */
-  readonly directory: string;
+  readonly addresses: Pick<StoredIdentity, 'listenAddr' | 'advertiseAddr' | 'dataPathAddr'>;
+  /** The latest group that this node knows of, see `Group`. */
+  readonly after?: number | undefined;
+  /** Returns the folder for the files of the new Raft group. */
+  readonly makeDirectory: (recoveredAt: number) => Promise<string>;
 }
 
 export interface RestoredManager {
   readonly nodeId: string;
   readonly identity: StoredIdentity;
-  /** The nodes that the backup lists. */
-  readonly nodes: readonly Node[];
+  /** The addresses of the managers that the backup lists. */
+  readonly managers: readonly string[];
 }
 
-/** Writes the log of a new manager from a backup. Errors: `invalid` for a damaged backup. */
+/** Writes the log of a new node's manager from a backup. Errors: `invalid` for a damaged backup. */
 export async function restoredManager(
   backup: Pick<OpenedBackup, 'snapshot'>,
-  { clock, random, addresses, directory }: Restoring,
+  { directory, ...restoring }: Omit<Restoring, 'makeDirectory'> & { readonly directory: string },
 ): Promise<RestoredManager> {
-  const store = new MemoryStore({ now: () => clock.now() });
+  const store = await loadBackup(backup, restoring.clock);
+  const nodeId = newId(restoring.random);
+  const identity = await seedManager(store, nodeId, { ...restoring, makeDirectory: async () => directory });
+  return { nodeId, identity, managers: listManagerAddrs(store.view.list('node')) };
+}
+
+/** Reads a backup into a store of its own. Errors: `invalid` for a damaged backup. */
+export async function loadBackup(backup: Pick<OpenedBackup, 'snapshot'>, clock: Clock): Promise<MemoryStore> {
+  const store = new MemoryStore({ proposer: null, now: () => clock.now() });
   await store.restore(backup.snapshot());
+  if (store.view.cluster() === undefined) throw invalid('this backup has no cluster in it');
+  return store;
+}
+
+/** Writes the log of a manager that goes on alone with this state, and returns its identity. */
+export async function seedManager(
+  store: MemoryStore,
+  nodeId: string,
+  { clock, random, addresses, after = 0, makeDirectory }: Restoring,
+): Promise<StoredIdentity> {
   const cluster = store.view.cluster();
-  if (cluster === undefined) throw invalid('this backup has no cluster in it');
+  assert(cluster !== undefined, 'a loaded backup has a cluster');
   const keyPem = generateKey();
-  const node = newNode(newId(random), 'manager', 'active', clock.now());
-  const { nodeId, certPem, caPem } = signNode(cluster, { csrPem: createRequest(keyPem), node }, clock.now());
+  const node = store.view.get('node', nodeId) ?? newNode(nodeId, 'manager', 'active', clock.now());
+  const { certPem, caPem } = signNode(cluster, { csrPem: createRequest(keyPem), node }, clock.now());
   const raft = { id: cluster.nextRaftId, dataKeys: [newDataKey(1, random)], members: [] };
-  const identity: StoredIdentity = {
-    format: 1,
-    caPem,
-    certPem,
-    keyPem,
-    ...addresses,
-    managers: [],
-    raft,
-    unlock: { key: cluster.unlockKey ?? '', version: 0 },
-    ...defined({ recoveredAt: cluster.recoveredAt }),
-  };
+  const unlock = { key: cluster.unlockKey ?? '', version: 0 };
+  const recoveredAt = Math.max(cluster.recoveredAt ?? 0, after);
+  const identity = aloneIdentity(
+    { format: 1, caPem, certPem, keyPem, ...addresses, managers: [], raft, unlock, recoveredAt },
+    clock.now(),
+  );
+  const directory = await makeDirectory(identity.recoveredAt ?? 0);
   const self = { raftId: raft.id, nodeId, addr: addresses.advertiseAddr };
   await seedGroup(openRaftStorage({ directory, random, dataKeys: raft.dataKeys }), self, store);
-  return { nodeId, identity: aloneIdentity(identity, clock.now()), nodes: [...store.view.list('node')] };
+  return identity;
 }
 
 /**
  * Refuses a restore while the backup's cluster is alive. A restored manager takes over every node
  * that it reaches. A trial restore beside the live cluster would therefore undo all changes since
- * the backup. Errors: `failed_precondition` when a manager among `nodes` answers.
+ * the backup. Errors: `failed_precondition` when a manager answers at one of `addrs`.
  */
-export async function refuseLiveCluster(nodes: readonly Node[], dialer: Dialer): Promise<void> {
-  const addrs = managerAddrs(nodes);
+export async function refuseLiveCluster(addrs: readonly string[], dialer: Dialer): Promise<void> {
   const answers = await Promise.all(addrs.map((addr) => isAnswering(dialer, addr)));
   const alive = addrs.filter((_, at) => answers[at]);
   if (alive.length === 0) return;
@@ -143,7 +157,7 @@ async function isAnswering(dialer: Dialer, addr: string): Promise<boolean> {
     for (let calls = 0; calls < callsMax; calls++) {
       // `recoveredAt: 0` supersedes no group, so this call has no side effects.
       const answer = await peer.compareGroups({ recoveredAt: 0, managers: [] }).catch(() => undefined);
-      if (answer !== undefined) return true;
+      if (answer !== undefined) return answer.hasNoRaft !== true;
     }
     return false;
   } finally {
