@@ -31,7 +31,7 @@ export interface LeaderCall<T> {
 
 /** How long this manager may lack a leader before calls stop waiting for one. */
 const electionLimitMs = 10_000;
-/** How long a call is tried: a leader's loss takes seconds to show, and then the election begins. */
+/** How long a call is tried: a leader's loss takes seconds to show before the election begins. */
 const callLimitMs = electionLimitMs + 5_000;
 const retryMs = 50;
 /**

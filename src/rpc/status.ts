@@ -31,7 +31,7 @@ const socketError = /(?:Error|Last error): (?!Error|null)(.*?)\.? Resolution not
  * OpenSSL's messages for a peer's certificate, or its root, that is not valid by this host's clock.
  */
 const outOfTime = /certificate (is not yet valid|has expired)/;
-/** grpc-js's messages for a name that is unknown, or whose resolution has outlasted the deadline. */
+/** grpc-js's messages for a name that is unknown, or was not resolved before the deadline. */
 const unresolved = /^(Name resolution|Deadline exceeded after .*waiting for name resolution)/;
 
 export interface StatusObject {

@@ -54,8 +54,8 @@ export class Heartbeats {
   }
 
   /**
-   * Returns the silence within which a healthy agent notices that its session is dead, and has opened
-   * another. A longer grace that the cluster sets does not count: commands wait this long.
+   * Returns how long a healthy agent needs to notice that its session is dead, and to open another.
+   * A longer grace that the cluster sets does not count, because commands wait this long.
    */
   reconnectMs(): number {
     const noticeMs = heartbeatPeriodMs(this.#view, this.#limits) * this.#limits.missedHeartbeats;
