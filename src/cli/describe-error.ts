@@ -1,6 +1,7 @@
 import { ConnectionError, DaemonError, emptyNameText } from '../client/errors.ts';
 import { messageOf } from '../lib/errors.ts';
-import { printableLines } from '../lib/text.ts';
+import { printable, printableLines } from '../lib/text.ts';
+import { compareReleases } from '../model/oldest-peer.ts';
 
 /**
  * Returns the text of an error for the user. Messages from the daemon are marked, like in Docker's
@@ -20,6 +21,19 @@ export function causeText(error: unknown): string {
 /** Advises an upgrade if the daemon does not know the endpoint, which a later version has added. */
 function adviceFor({ details }: DaemonError): string {
   return details.code === 'unknown_endpoint' ? ': this command needs a newer tscluster on the managers' : '';
+}
+
+/**
+ * Says that the client is older or newer than the daemon, if that may be why the daemon has refused
+ * the request: it has not understood it, or has found it incomplete. Returns '' otherwise.
+ */
+export function describeOtherRelease({ status, details }: DaemonError, own: string, daemon: string): string {
+  const order = compareReleases(own, daemon);
+  const isMisread = status === 400 || status === 501 || details.code === 'unknown_endpoint';
+  if (order === 0 || !isMisread) return '';
+  const [relation, advice] =
+    order < 0 ? ['older', 'upgrade the client'] : ['newer', 'upgrade the cluster, or use its client'];
+  return `This client is tscluster ${own}, and ${relation} than the cluster's ${printable(daemon)}. If that is the cause, ${advice}.`;
 }
 
 /**

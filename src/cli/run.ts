@@ -8,7 +8,7 @@ import { type Client, type Endpoint, formatAddress } from '../client/index.ts';
 import { suggestion } from '../lib/suggestion.ts';
 import { findCommand, normalizeFlags } from './argv.ts';
 import type { Context, World } from './context.ts';
-import { describeError } from './describe-error.ts';
+import { describeError, describeOtherRelease } from './describe-error.ts';
 import type { ChosenEndpoint } from './endpoint/docker-context.ts';
 import { adviseOtherManagers, chooseEndpoint, hasLocalDaemon, isAboutOneHost } from './endpoint/endpoint.ts';
 import { CliError, exitCodes } from './failure.ts';
@@ -43,6 +43,8 @@ class Session {
   #command: Command;
   /** Advice that is printed after the errors of a command that has not reached its only address. */
   #advice: string | undefined;
+  /** Says that the last refusal may be due to the client's release. Empty: it is not. */
+  #releaseNote = '';
   #notices = 0;
   #beforeNotice: (() => void) | undefined;
   exitCode = 0;
@@ -74,6 +76,7 @@ class Session {
   close(): void {
     if (this.exitCode === exitCodes.failure && this.#advice !== undefined)
       this.#world.stderr.write(`${this.#advice}\n`);
+    if (this.exitCode !== 0 && this.#releaseNote !== '') this.#world.stderr.write(`${this.#releaseNote}\n`);
     this.#client?.close();
   }
 
@@ -189,12 +192,16 @@ class Session {
   }
 
   async #connect(endpoint: Endpoint, verb: string): Promise<Client> {
+    const { version } = await import('../lib/installation.ts');
     const client = await this.#world.createClient({
       ...endpoint,
       onLoginOutput: (text) => this.#writeNotice(text),
       onNotice: (text) => {
         this.#notices++;
         this.#writeNotice(`${text}\n`);
+      },
+      onRefusal: (error, daemonVersion) => {
+        this.#releaseNote = describeOtherRelease(error, version, daemonVersion);
       },
       onContact: (isReached) => {
         this.#advice = isReached || isAboutOneHost(verb) ? undefined : adviseOtherManagers(endpoint);

@@ -1,5 +1,6 @@
 import { invalid } from '../lib/errors.ts';
 import { defaultSocket } from '../model/api-socket.ts';
+import type { DaemonError } from './errors.ts';
 
 /** Where a daemon's API listens. */
 export type Address =
@@ -49,6 +50,8 @@ export interface Endpoint {
    * If there is only one address, is told after each request whether the request has reached it.
    */
   readonly onContact?: ((isReached: boolean) => void) | undefined;
+  /** Is told of each answer that is an error, with the daemon's version if it has named one. */
+  readonly onRefusal?: ((error: DaemonError, daemonVersion: string) => void) | undefined;
   /** Gets what ssh prints while it logs in, such as an address at which to sign in. */
   readonly onLoginOutput?: ((text: string) => void) | undefined;
 }

@@ -133,7 +133,7 @@ function refuseEmptyName(path: string): string {
   throw new ClusterError('not_found', emptyNameText);
 }
 
-export type Observer = Pick<Endpoint, 'onNotice' | 'onContact'>;
+export type Observer = Pick<Endpoint, 'onNotice' | 'onContact' | 'onRefusal'>;
 
 export class DaemonTransport extends Transport {
   readonly address: Address;
@@ -192,7 +192,12 @@ export class DaemonTransport extends Transport {
       const response = await (call.signal ? abortable(asked, call.signal) : asked);
       this.#observer.onContact?.(true);
       if ((response.statusCode ?? 500) < 400) return response;
-      throw daemonError(response, await readAll(response, this.address), path);
+      const refusal = daemonError(response, await readAll(response, this.address), path);
+      this.#observer.onRefusal?.(
+        refusal,
+        /^Docker\/(\S+) .*tscluster$/.exec(String(response.headers['server']))?.[1] ?? '',
+      );
+      throw refusal;
     } catch (error) {
       // A bad certificate is no fault of this address, and another address would refuse it too.
       if (error instanceof ConnectionError) this.#observer.onContact?.(error instanceof CertificateError);

@@ -9,7 +9,7 @@ import { isKind } from '../../lib/errors.ts';
 import { realClock } from '../../lib/real.ts';
 import { type Address, formatAddress } from '../address.ts';
 import { ConnectionError } from '../errors.ts';
-import { type Answer, type Call, DaemonTransport, type Method, Transport } from '../transport.ts';
+import { type Answer, type Call, DaemonTransport, type Method, type Observer, Transport } from '../transport.ts';
 import { type Chosen, type Managers, trustMs } from './managers.ts';
 
 /**
@@ -21,10 +21,12 @@ const lastAnswerMs = 15_000;
 export class FailoverTransport extends Transport {
   readonly #managers: Managers;
   readonly #daemons = new Map<Address, DaemonTransport>();
+  readonly #observer: Observer;
   #isClosed = false;
 
-  constructor(managers: Managers) {
+  constructor(managers: Managers, { onRefusal }: Observer = {}) {
     super();
+    this.#observer = { onRefusal };
     this.#managers = managers;
   }
 
@@ -81,7 +83,7 @@ export class FailoverTransport extends Transport {
     request: Request<T>,
   ): Promise<T> {
     const { address } = chosen;
-    const daemon = this.#daemons.getOrInsertComputed(address, () => new DaemonTransport(address));
+    const daemon = this.#daemons.getOrInsertComputed(address, () => new DaemonTransport(address, this.#observer));
     const lost = new AbortController();
     const cancel = this.#watch(chosen, limits.graceMs, () =>
       lost.abort(
