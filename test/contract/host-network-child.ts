@@ -2,6 +2,8 @@
  * One host of host-network.test.ts. Runs in the host's namespace and drives the host network from
  * commands sent as JSON lines.
  */
+
+import { flushCompileCache } from 'node:module';
 import { createInterface } from 'node:readline';
 import { messageOf } from '../../src/lib/errors.ts';
 import { silentLog } from '../../src/lib/log.ts';
@@ -9,6 +11,9 @@ import { realClock } from '../../src/lib/real.ts';
 import { createHostPart } from '../../src/worker/network/host/index.ts';
 import { createKernel } from '../../src/worker/network/kernel/kernel.ts';
 import type { Desired, SandboxRecord } from '../../src/worker/network/parts.ts';
+
+// Node.js writes it at exit otherwise, and the tests kill this process.
+flushCompileCache();
 
 interface Command {
   readonly verb: 'sync' | 'wire' | 'unwire' | 'close' | 'destroy';

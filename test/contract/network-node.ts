@@ -4,6 +4,7 @@
  * `{"id":1,"error":…}`. Used by overlay.test.ts.
  */
 
+import { flushCompileCache } from 'node:module';
 import { createInterface } from 'node:readline';
 import { messageOf } from '../../src/lib/errors.ts';
 import { silentLog } from '../../src/lib/log.ts';
@@ -20,6 +21,9 @@ import { createOverlayPart } from '../../src/worker/network/overlay/index.ts';
 import type { DriverPart } from '../../src/worker/network/parts.ts';
 import { decodeState } from '../../src/worker/network/records.ts';
 import { Tunnel } from '../../src/worker/network/tunnel/index.ts';
+
+// Node.js writes it at exit otherwise, and the tests kill this process.
+flushCompileCache();
 
 const [stateDir = '', prefix = ''] = process.argv.slice(2);
 /** As in the daemon: with names, and with automatic syncs. */

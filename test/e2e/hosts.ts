@@ -118,12 +118,15 @@ function connection(path: string): Promise<true> {
   });
 }
 
+/** Tests leave the cores to the daemons during a long wait. Benchmarks measure by it, and keep asking. */
+const longestBackoffMs = process.env['VITEST'] === undefined ? 0 : 250;
+
 /**
  * Calls `probe` until it gives a value, up to 50 times a second and for at most half of the time.
  * Errors of the last try are part of the message.
  */
 export async function until<T>(what: string, probe: () => Promise<T | undefined>): Promise<T> {
-  const end = performance.now() + hangMs;
+  const began = performance.now();
   let last: unknown;
   for (;;) {
     const asked = performance.now();
@@ -133,10 +136,11 @@ export async function until<T>(what: string, probe: () => Promise<T | undefined>
     } catch (error) {
       last = error;
     }
-    if (performance.now() > end) {
+    if (performance.now() > began + hangMs) {
       throw new Error(`${what}: not within ${hangMs} ms${last === undefined ? '' : ` (${(last as Error).message})`}`);
     }
-    await new Promise((resolve) => setTimeout(resolve, Math.max(20, performance.now() - asked)));
+    const backoffMs = Math.min(longestBackoffMs, (asked - began) / 10);
+    await new Promise((resolve) => setTimeout(resolve, Math.max(20, backoffMs, performance.now() - asked)));
   }
 }
 
