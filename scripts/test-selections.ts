@@ -24,7 +24,8 @@ export const selections: Readonly<Record<string, Run>> = {
   'ci-code': { args: code },
   'ci-e2e': { args: e2e },
   'ci-apps': { args: apps },
-  'all-e2e': { args: selectProjects('e2e'), isAll: true, hasFewReleases: true },
+  'all-code': { args: [...selectProjects('quick-sim'), ...code], isAll: true },
+  'all-e2e': { args: e2e, isAll: true, hasFewReleases: true },
   'all-apps': { args: apps, isAll: true },
   all: { args: [], isAll: true },
 };

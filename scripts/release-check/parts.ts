@@ -14,6 +14,7 @@ export const parts: ReadonlyMap<string, string> = new Map([
   ['sim-data', 'npm run sim -- --data --new 200'],
   ['sim', 'npm run sim -- --new 300'],
   ['compare', 'npm run compare -- --new 100'],
+  ['code', 'bash scripts/test all-code'],
   ['e2e', 'bash scripts/test all-e2e'],
   ['apps', 'bash scripts/test all-apps'],
   ['twins', 'npm run twins'],

@@ -8,6 +8,7 @@ import { readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { dockerClients } from '../support/docker-client.ts';
+import { isAll } from '../support/tier.ts';
 import { beCalm, formCluster, page, running } from './cluster.ts';
 import { execute, type Host, Hosts, inTerminal, tscluster, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
@@ -28,7 +29,7 @@ beforeAll(async () => {
 });
 afterAll(() => hosts?.down());
 
-describe.each(dockerClients())('$name', ({ path = '' }) => {
+describe.each(dockerClients().slice(isAll ? 0 : -1))('$name', ({ path = '' }) => {
   beforeEach(({ skip }) => skip(path === ''));
   const environment = () => ({
     ...process.env,

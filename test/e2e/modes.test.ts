@@ -4,6 +4,7 @@
  */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { findProgram } from '../../src/worker/system/programs.ts';
+import { isAll } from '../support/tier.ts';
 import { beCalm, beQuick, containers, formCluster, leaderOf, nodeTable, running, taskTable } from './cluster.ts';
 import { execute, type Host, Hosts, type Result, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
@@ -165,35 +166,37 @@ describe('an update', () => {
     expect(await running(first, 'web')).toHaveLength(4);
   });
 
-  test('that fails rolls back by itself, and leaves alone what it had not reached', async () => {
-    await create('web', '--replicas', '3', '--update-failure-action', 'rollback', ...patientVerdict);
-    const before = await settled('web', ['n1', 'n2', 'n3']);
-    await first.ok(['service', 'update', '-d', ...broken, 'web']);
-    await reaches('web', 'rollback_completed');
-    const after = await settled('web', ['n1', 'n2', 'n3']);
-    expect(after.filter(({ id }) => before.some((task) => task.id === id))).toHaveLength(2);
-  });
+  if (isAll)
+    test('that fails rolls back by itself, and leaves alone what it had not reached', async () => {
+      await create('web', '--replicas', '3', '--update-failure-action', 'rollback', ...patientVerdict);
+      const before = await settled('web', ['n1', 'n2', 'n3']);
+      await first.ok(['service', 'update', '-d', ...broken, 'web']);
+      await reaches('web', 'rollback_completed');
+      const after = await settled('web', ['n1', 'n2', 'n3']);
+      expect(after.filter(({ id }) => before.some((task) => task.id === id))).toHaveLength(2);
+    });
 
-  test('goes on when the daemon of the leader is killed, and replaces every task once', async () => {
-    await create('web', '--replicas', '4', '--update-delay', '500ms', ...quickVerdict);
-    const before = await until('four tasks', async () => {
-      const tasks = await running(first, 'web');
-      return tasks.length === 4 ? tasks : undefined;
+  if (isAll)
+    test('goes on when the daemon of the leader is killed, and replaces every task once', async () => {
+      await create('web', '--replicas', '4', '--update-delay', '500ms', ...quickVerdict);
+      const before = await until('four tasks', async () => {
+        const tasks = await running(first, 'web');
+        return tasks.length === 4 ? tasks : undefined;
+      });
+      await first.ok(['service', 'update', '-d', '--env-add', 'A=1', 'web']);
+      await until('the first replaced', async () => {
+        const now = await running(first, 'web');
+        return now.some(({ id }) => before.every((task) => task.id !== id)) ? true : undefined;
+      });
+      const leader = await leaderOf(hosts, first);
+      const other = hosts.hosts.find((host) => host.alive && host !== leader) ?? first;
+      await leader.stop('SIGKILL');
+      await leader.start();
+      await reaches('web', 'completed', other);
+      const all = await taskTable(other, 'web');
+      expect(all.filter((task) => task.desired === 'Running')).toHaveLength(4);
+      expect(all).toHaveLength(8);
     });
-    await first.ok(['service', 'update', '-d', '--env-add', 'A=1', 'web']);
-    await until('the first replaced', async () => {
-      const now = await running(first, 'web');
-      return now.some(({ id }) => before.every((task) => task.id !== id)) ? true : undefined;
-    });
-    const leader = await leaderOf(hosts, first);
-    const other = hosts.hosts.find((host) => host.alive && host !== leader) ?? first;
-    await leader.stop('SIGKILL');
-    await leader.start();
-    await reaches('web', 'completed', other);
-    const all = await taskTable(other, 'web');
-    expect(all.filter((task) => task.desired === 'Running')).toHaveLength(4);
-    expect(all).toHaveLength(8);
-  });
 
   test('is shown by a dry run, kept in the history, and undone to any revision', async () => {
     await create('web', '--replicas', '2', ...quickVerdict);

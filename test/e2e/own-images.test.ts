@@ -84,7 +84,7 @@ for (const [at, builder] of ['buildah', 'docker', ...(isAll ? ['podman'] : [])].
   });
 }
 
-for (const builder of ['buildah', 'docker']) {
+for (const builder of isAll ? ['buildah', 'docker'] : ['buildah']) {
   test.skipIf(lacks(builder))(
     `an image of ${builder} with an env file is not pushed, unless only its build reads it`,
     async () => {

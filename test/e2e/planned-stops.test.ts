@@ -102,22 +102,23 @@ describe.skipIf(lacksPostgres).each(isAll ? [1, 3] : [1])('with replicas: %i', (
     await expectVisitorsToSee(['v2', 'v1'], () => ok('stack rollback --detach=false shop'));
   });
 
-  test('nor do two releases that never listen, the second during the first, and their rollback', async () => {
-    const faults = { web: 'never listens', api: 'never listens' } as const;
-    await expectVisitorsToSee(['v1'], async () => {
-      await product.release('v3', faults);
-      await deploy(0, ['--detach']);
-      for (const key of routed)
-        await expect
-          .poll(() => ok(`service ps --format {{.Image}},{{.CurrentState}} shop_${key}`), { interval: 1_000 })
-          .toMatch(/:v3.*,(Running|Starting)/);
-      for (const key of routed) product.compose.services[key]['x-progress-deadline'] = '15s';
-      await product.release('v4', faults);
-      await deploy(1);
-      await ok('stack rollback --detach=false shop');
+  if (isAll)
+    test('nor do two releases that never listen, the second during the first, and their rollback', async () => {
+      const faults = { web: 'never listens', api: 'never listens' } as const;
+      await expectVisitorsToSee(['v1'], async () => {
+        await product.release('v3', faults);
+        await deploy(0, ['--detach']);
+        for (const key of routed)
+          await expect
+            .poll(() => ok(`service ps --format {{.Image}},{{.CurrentState}} shop_${key}`), { interval: 1_000 })
+            .toMatch(/:v3.*,(Running|Starting)/);
+        for (const key of routed) product.compose.services[key]['x-progress-deadline'] = '15s';
+        await product.release('v4', faults);
+        await deploy(1);
+        await ok('stack rollback --detach=false shop');
+      });
+      for (const key of routed) expect(await ok(`service ls --filter name=shop_${key}`)).toContain('product:v1');
     });
-    for (const key of routed) expect(await ok(`service ls --filter name=shop_${key}`)).toContain('product:v1');
-  });
 
   test('nor does the drain of the host without the database', async () => {
     for (const key of routed) expect(await listNodes(key)).toEqual(Array(replicas).fill('n2'));

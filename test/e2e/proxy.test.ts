@@ -68,28 +68,29 @@ test('an update, a scaling, another route and a drain cost no request', async ()
   expect(await lostIn(drain)).toEqual([]);
 });
 
-test('a deploy that swaps two addresses, and its rollback, cost no request', async () => {
-  const deploy = (...names: string[]) => {
-    const [blue, green] = names.map((name) => ({ image: 'whoami', 'x-routes': [`${name}.test:80,tls=internal`] }));
-    return manager.ok(['stack', 'deploy', '-d', '-c', '-', 'pair'], JSON.stringify({ services: { blue, green } }));
-  };
-  const answers = async (name: string, service: string) => {
-    await expect.poll(() => running(manager, service)).toHaveLength(1);
-    const [{ id }] = await running(manager, service);
-    await expect.poll(() => askRoute(manager.address, `${name}.test`)).toContain(`200 ${id.slice(0, 12)}`);
-  };
-  await deploy('live', 'next');
-  await answers('live', 'pair_blue');
-  await answers('next', 'pair_green');
-  const { lost } = await underLoad([manager.address], 'live.test', async () => {
-    await deploy('next', 'live');
-    await answers('live', 'pair_green');
-    await ok('stack rollback -d --to 1 pair');
+if (isAll)
+  test('a deploy that swaps two addresses, and its rollback, cost no request', async () => {
+    const deploy = (...names: string[]) => {
+      const [blue, green] = names.map((name) => ({ image: 'whoami', 'x-routes': [`${name}.test:80,tls=internal`] }));
+      return manager.ok(['stack', 'deploy', '-d', '-c', '-', 'pair'], JSON.stringify({ services: { blue, green } }));
+    };
+    const answers = async (name: string, service: string) => {
+      await expect.poll(() => running(manager, service)).toHaveLength(1);
+      const [{ id }] = await running(manager, service);
+      await expect.poll(() => askRoute(manager.address, `${name}.test`)).toContain(`200 ${id.slice(0, 12)}`);
+    };
+    await deploy('live', 'next');
     await answers('live', 'pair_blue');
+    await answers('next', 'pair_green');
+    const { lost } = await underLoad([manager.address], 'live.test', async () => {
+      await deploy('next', 'live');
+      await answers('live', 'pair_green');
+      await ok('stack rollback -d --to 1 pair');
+      await answers('live', 'pair_blue');
+    });
+    expect(lost).toEqual([]);
+    await ok('stack rm pair');
   });
-  expect(lost).toEqual([]);
-  await ok('stack rm pair');
-});
 
 test('a release on another port, a failed one and a rollback cost no request, on a route or a published port', async () => {
   const deploy = (port: number, start = 'sleep 3; exec /start') => {
@@ -206,16 +207,17 @@ async function askLocally(host: string, ...flags: string[]): Promise<string> {
   return (await manager.run('curl', ['-sk', '-o', '/dev/null', '-w', '%{http_code}', ...flags, ...to])).stdout;
 }
 
-test('of 200 requests at once, 100 pass a rate of 100/m, and another client is not held up', async () => {
-  await ok('service update -d --route-add rate.test:80,tls=internal,rate=100/m web');
-  await expect.poll(() => askLocally('rate.test')).toBe('200');
-  // The count begins anew with each minute of the clock.
-  await expect.poll(() => new Date().getSeconds()).toBeLessThan(40);
-  const ask = (at: number) => askRoute(manager.address, 'rate.test', false, at % 2 ? 'GET' : 'POST');
-  const answers = await Promise.all(Array.from({ length: 200 }, (_, at) => ask(at)));
-  const count = (status: string) => answers.filter((answer) => answer.startsWith(status)).length;
-  expect([count('200'), count('429'), await askLocally('rate.test')]).toEqual([100, 100, '200']);
-});
+if (isAll)
+  test('of 200 requests at once, 100 pass a rate of 100/m, and another client is not held up', async () => {
+    await ok('service update -d --route-add rate.test:80,tls=internal,rate=100/m web');
+    await expect.poll(() => askLocally('rate.test')).toBe('200');
+    // The count begins anew with each minute of the clock.
+    await expect.poll(() => new Date().getSeconds()).toBeLessThan(40);
+    const ask = (at: number) => askRoute(manager.address, 'rate.test', false, at % 2 ? 'GET' : 'POST');
+    const answers = await Promise.all(Array.from({ length: 200 }, (_, at) => ask(at)));
+    const count = (status: string) => answers.filter((answer) => answer.startsWith(status)).length;
+    expect([count('200'), count('429'), await askLocally('rate.test')]).toEqual([100, 100, '200']);
+  });
 
 test('one of three users is removed with no restart, and the others stay in', async () => {
   const logIn = (user: string) => askLocally('staff.test', '-u', user);

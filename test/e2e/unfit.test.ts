@@ -6,6 +6,7 @@ import { mkdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { buildImage, busyboxFiles, pushImage } from '../fixtures/images.ts';
+import { isAll } from '../support/tier.ts';
 import { beCalm, formCluster, running, taskTable } from './cluster.ts';
 import { execute, Hosts, must } from './hosts.ts';
 
@@ -77,26 +78,27 @@ test('releases succeed though the emptiest node has a full disk', async () => {
   await eventually().toBe('');
 });
 
-test('so they do beside a stopped containerd, a frozen one and a disk that hangs, whose tasks stay', async () => {
-  for (const name of ['n3', 'n4']) await ok(`node update --availability active ${name}`);
-  await ok(`${create} each --mode global app:1`);
-  const ids = async () => (await running(hosts.host(1), 'each')).map(({ id }) => id).sort();
-  const before = await ids();
-  const [, stopped, frozen] = hosts.containerdPids;
-  process.kill(stopped, 'SIGTERM');
-  process.kill(frozen, 'SIGSTOP');
-  try {
-    await must('fsfreeze', ['--freeze', dataOf(4)]);
-    await eventually().toMatch(
-      /^n2: containerd does not answer.*\nn3: containerd does not.*\nn4: the disk of \S+ hangs/,
-    );
-    await release('app:3');
-  } finally {
-    await execute('fsfreeze', ['--unfreeze', dataOf(4)]);
-    process.kill(frozen, 'SIGCONT');
-    await hosts.startContainerd(hosts.host(2).dir);
-  }
-  await eventually().toBe('');
-  expect(await ids()).toEqual(before);
-  await ok('service update --update-parallelism 0 --image app:3 each');
-});
+if (isAll)
+  test('so they do beside a stopped containerd, a frozen one and a disk that hangs, whose tasks stay', async () => {
+    for (const name of ['n3', 'n4']) await ok(`node update --availability active ${name}`);
+    await ok(`${create} each --mode global app:1`);
+    const ids = async () => (await running(hosts.host(1), 'each')).map(({ id }) => id).sort();
+    const before = await ids();
+    const [, stopped, frozen] = hosts.containerdPids;
+    process.kill(stopped, 'SIGTERM');
+    process.kill(frozen, 'SIGSTOP');
+    try {
+      await must('fsfreeze', ['--freeze', dataOf(4)]);
+      await eventually().toMatch(
+        /^n2: containerd does not answer.*\nn3: containerd does not.*\nn4: the disk of \S+ hangs/,
+      );
+      await release('app:3');
+    } finally {
+      await execute('fsfreeze', ['--unfreeze', dataOf(4)]);
+      process.kill(frozen, 'SIGCONT');
+      await hosts.startContainerd(hosts.host(2).dir);
+    }
+    await eventually().toBe('');
+    expect(await ids()).toEqual(before);
+    await ok('service update --update-parallelism 0 --image app:3 each');
+  });

@@ -125,17 +125,20 @@ test('run passes any bytes in and out to a slow reader, and has a terminal', asy
   });
 });
 
-test.each(['client', 'manager', 'worker'])('run fails and leaves nothing behind when its %s is killed', async (who) => {
-  const { client, ended } = await longRun();
-  if (who === 'client') client.kill('SIGKILL');
-  else {
-    const host = hosts.host(who === 'manager' ? 1 : 2);
-    await host.stop('SIGKILL');
-    await host.start();
-  }
-  expect((await ended)[0]).not.toBe(0);
-  await nothingIsLeft();
-});
+test.each(isAll ? ['client', 'manager', 'worker'] : ['client'])(
+  'run fails and leaves nothing behind when its %s is killed',
+  async (who) => {
+    const { client, ended } = await longRun();
+    if (who === 'client') client.kill('SIGKILL');
+    else {
+      const host = hosts.host(who === 'manager' ? 1 : 2);
+      await host.stop('SIGKILL');
+      await host.start();
+    }
+    expect((await ended)[0]).not.toBe(0);
+    await nothingIsLeft();
+  },
+);
 
 test('an exclusive service and its one-off never run together', async () => {
   await ok('service update --exclusive app_db');
@@ -151,19 +154,20 @@ test('an exclusive service and its one-off never run together', async () => {
   await until('it runs', async () => (await running(manager, 'app_db'))[0]);
 });
 
-test('a deploy whose migration fails exits with 1 and keeps the old tasks', async () => {
-  const deploy = async (release: string, command: string) => {
-    const common = { ...idle, environment: { RELEASE: release }, deploy: quick };
-    const web = { ...common, depends_on: { migrate: { condition: 'service_completed_successfully' } } };
-    const stack = file('shop.yml', { services: { web, migrate: { ...common, command, restart: 'no' } } });
-    const { code } = await manager.cli(['stack', 'deploy', '--detach=false', '-c', stack, 'shop']);
-    return [code, await manager.ok(['exec', 'shop_web', 'sh', '-c', 'printf $RELEASE'])];
-  };
-  expect(await deploy('1', 'true')).toEqual([0, '1']);
-  expect(await deploy('2', 'false')).toEqual([1, '1']);
-  expect(await ok('service explain shop_web')).toContain('shop_migrate comes first, but has failed');
-  expect(await deploy('2', 'true')).toEqual([0, '2']);
-});
+if (isAll)
+  test('a deploy whose migration fails exits with 1 and keeps the old tasks', async () => {
+    const deploy = async (release: string, command: string) => {
+      const common = { ...idle, environment: { RELEASE: release }, deploy: quick };
+      const web = { ...common, depends_on: { migrate: { condition: 'service_completed_successfully' } } };
+      const stack = file('shop.yml', { services: { web, migrate: { ...common, command, restart: 'no' } } });
+      const { code } = await manager.cli(['stack', 'deploy', '--detach=false', '-c', stack, 'shop']);
+      return [code, await manager.ok(['exec', 'shop_web', 'sh', '-c', 'printf $RELEASE'])];
+    };
+    expect(await deploy('1', 'true')).toEqual([0, '1']);
+    expect(await deploy('2', 'false')).toEqual([1, '1']);
+    expect(await ok('service explain shop_web')).toContain('shop_migrate comes first, but has failed');
+    expect(await deploy('2', 'true')).toEqual([0, '2']);
+  });
 
 test("a database's port is closed from outside, also after each write by Docker's client", async () => {
   const command = ['sh', '-c', 'echo rows >/tmp/index.html; exec httpd -f -p 5432 -h /tmp'];

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { buildImage, busyboxFiles, type Content, programFiles, pushImage } from '../fixtures/images.ts';
+import { isAll } from '../support/tier.ts';
 import { beCalm, formCluster, running } from './cluster.ts';
 import { execute, Hosts, hangMs, until } from './hosts.ts';
 
@@ -87,11 +88,13 @@ describe.skipIf(version === undefined)('PostgreSQL under write load', () => {
     await expectEveryRowOn('n2');
   });
 
-  test.each([
-    ['leader', 1, 'n3'],
-    ['source', 3, 'n2'],
-    ['target', 3, 'n3'],
-  ])('moves although the daemon of the %s is killed', async (_, victim, node) => {
+  test.each(
+    [
+      ['leader', 1, 'n3'],
+      ['source', 3, 'n2'],
+      ['target', 3, 'n3'],
+    ].slice(0, isAll ? undefined : 1),
+  )('moves although the daemon of the %s is killed', async (_, victim, node) => {
     await ok(`volume move -d data ${node}`);
     await hosts.host(victim).stop('SIGKILL');
     await hosts.host(victim).start();

@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Labels } from '../../src/model/spec.ts';
 import { isRunningOn } from '../../src/tasks/task.ts';
+import { listSeeds } from '../support/tier.ts';
 import { cutOff, overload, stall } from './storms.ts';
 import { World } from './world.ts';
 
@@ -39,7 +40,7 @@ async function clusterWith(seed: number, Replicas: number, Labels: Labels = {}) 
   return { world, leader, view, tasks, serving, until, braked, drain, agent, backendsAt };
 }
 
-describe.each([1, 2, 3])('seed %i', (seed) => {
+describe.each(listSeeds(1, 3))('seed %i', (seed) => {
   test.each(['cut off', 'stalled'])('three nodes that are %s for 20 s keep their tasks', async (how) => {
     const { world, tasks, serving, until, braked } = await clusterWith(seed, 10);
     const silent = world.agents.slice(0, 3);

@@ -7,6 +7,7 @@ import { between, seededRandom } from '../../src/lib/random.ts';
 import type { ManagerBackend } from '../../src/model/messages/control.ts';
 import type { Labels, ServiceSpec } from '../../src/model/spec.ts';
 import type { Executor } from '../../src/worker/executor/port.ts';
+import { listSeeds } from '../support/tier.ts';
 import { World } from './world.ts';
 
 const dependsOn = { 'tscluster.depends-on': 'migrate=service_completed_successfully' };
@@ -120,27 +121,30 @@ class Releases {
   }
 }
 
-test.each([1, 2, 3])('tasks get the secret of their spec, and start after their migration (seed %i)', async (seed) => {
-  const releases = new Releases(seed);
-  const { world } = releases;
-  const random = seededRandom(seed);
-  await world.setUp();
-  await releases.deploy(1);
-  await releases.runs(1);
-  world.faults.start();
-  for (let release = 2; release < 9; release++) {
-    await releases.deploy(release, { isBroken: between(random, 0, 2) === 0, steps: between(random, 1, 6) });
-    await world.pass(between(random, 0, 15_000));
-  }
-  world.faults.stop();
-  await releases.deploy(9);
-  await releases.runs(9);
-  for (const id of ['shop', 'migrate']) await releases.send((backend) => backend.call('service.remove', { id }));
-  await world.until(
-    () => (world.leader()?.process?.store.view.count('secret') === 1 ? undefined : 'old versions stay'),
-    120_000,
-  );
-});
+test.each(listSeeds(1, 3))(
+  'tasks get the secret of their spec, and start after their migration (seed %i)',
+  async (seed) => {
+    const releases = new Releases(seed);
+    const { world } = releases;
+    const random = seededRandom(seed);
+    await world.setUp();
+    await releases.deploy(1);
+    await releases.runs(1);
+    world.faults.start();
+    for (let release = 2; release < 9; release++) {
+      await releases.deploy(release, { isBroken: between(random, 0, 2) === 0, steps: between(random, 1, 6) });
+      await world.pass(between(random, 0, 15_000));
+    }
+    world.faults.stop();
+    await releases.deploy(9);
+    await releases.runs(9);
+    for (const id of ['shop', 'migrate']) await releases.send((backend) => backend.call('service.remove', { id }));
+    await world.until(
+      () => (world.leader()?.process?.store.view.count('secret') === 1 ? undefined : 'old versions stay'),
+      120_000,
+    );
+  },
+);
 
 test.each([
   ['starts before its migration', {}, 1],

@@ -4,6 +4,7 @@ import { isUnderWay } from '../../src/model/cluster/rebalancing.ts';
 import { TaskState } from '../../src/model/task-state.ts';
 import { planRebalance } from '../../src/scheduler/index.ts';
 import { isLiveOn, isRunningOn, isWanted } from '../../src/tasks/task.ts';
+import { listSeeds } from '../support/tier.ts';
 import { World } from './world.ts';
 
 /** Judges each commit of a manager: no move takes a healthy replica away, and one runs at a time. */
@@ -26,7 +27,7 @@ function watch(world: World, store) {
   });
 }
 
-test.each([1, 2, 3, 4, 5, 6, 7, 8])('seed %i: it ends, and takes no replica away', async (seed) => {
+test.each(listSeeds(3, 8))('seed %i: it ends, and takes no replica away', async (seed) => {
   const world = new World(seed);
   const view = () => world.leader()?.process?.store.view ?? expect.fail('nobody leads');
   // A fault may refuse any request.

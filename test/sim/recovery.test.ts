@@ -3,10 +3,11 @@
  * cluster.
  */
 import { describe, expect, test } from 'vitest';
+import { listSeeds } from '../support/tier.ts';
 import { Run, specOf } from './run.ts';
 import { World } from './world.ts';
 
-const seeds = [1, 2, 3, 4, 5, 6];
+const seeds = listSeeds(2, 6);
 
 /** Users work on the cluster for a while. */
 async function use(world: World, forMs: number): Promise<void> {

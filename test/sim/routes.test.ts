@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { routed } from '../../src/manager/certificates/testing/world.ts';
 import type { NetworkState } from '../../src/model/networks/network.ts';
+import { listSeeds } from '../support/tier.ts';
 import { World, type WorldOptions } from './world.ts';
 
 const rounds = 6;
@@ -93,7 +94,7 @@ async function simulate(seed: number, spoil = (state: NetworkState) => state): P
   expect(world.stops.checked).toBeGreaterThan(0);
 }
 
-test.each([1, 2, 3, 4])('proxy nodes alone have sites, never lose one, and end with the last (seed %i)', (seed) =>
+test.each(listSeeds(2, 4))('proxy nodes alone have sites, never lose one, and end with the last (seed %i)', (seed) =>
   simulate(seed),
 );
 

@@ -4,10 +4,11 @@ import type { Task } from '../../src/model/objects.ts';
 import type { ServiceSpec, TaskSpec } from '../../src/model/spec.ts';
 import { TaskState } from '../../src/model/task-state.ts';
 import { isRunningOn, isWanted } from '../../src/tasks/task.ts';
+import { listSeeds } from '../support/tier.ts';
 import type { AgentHost } from './agent-host.ts';
 import { World } from './world.ts';
 
-const seeds = [1, 2, 3];
+const seeds = listSeeds(1, 3);
 const Image = 'registry.example/app:1';
 const withVolume = { ContainerSpec: { Image, Mounts: [{ Type: 'volume', Source: 'data', Target: '/data' }] } } as const;
 const published = {

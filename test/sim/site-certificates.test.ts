@@ -6,6 +6,7 @@ import { FakeCa, fakeDirectory } from '../../src/manager/certificates/testing/fa
 import { routed, thumbprintFor } from '../../src/manager/certificates/testing/world.ts';
 import { routingOf } from '../../src/model/routes/routing.ts';
 import { isTrusted } from '../../src/pki/facts.ts';
+import { listSeeds } from '../support/tier.ts';
 import { World } from './world.ts';
 
 const hosts = ['a.test', 'b.test', 'c.test', 'd.test'];
@@ -26,7 +27,7 @@ function watchKeys(world: World): () => void {
   };
 }
 
-test.each([1, 2, 3, 4])('each host gets exactly one certificate (seed %i)', async (seed) => {
+test.each(listSeeds(2, 4))('each host gets exactly one certificate (seed %i)', async (seed) => {
   const world = new World(seed);
   const random = seededRandom(seed);
   // Proxies keep what they were told last.

@@ -5,6 +5,7 @@ import * as kept from '../../src/scheduler/room/former.ts';
 import * as renewal from '../../src/tasks/renewal.ts';
 import * as stopping from '../../src/tasks/stopping.ts';
 import * as worked from '../../src/tasks/work-duration.ts';
+import { isAll } from '../support/tier.ts';
 import { parseSeeds } from './seed-range.ts';
 import { playWalk } from './slot-walk/walk.ts';
 
@@ -20,8 +21,7 @@ async function findFailure(seeds: string): Promise<string | undefined> {
 // The single ones meet rare cases: drains beside a standby or kept room, and nodes that return after a drain or an update.
 test.each([
   '1..100',
-  '101..200',
-  '201..300',
+  ...(isAll ? ['101..200', '201..300'] : []),
   '104437',
   '200362',
   '200752',

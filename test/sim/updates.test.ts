@@ -3,6 +3,7 @@ import type { ManagerBackend } from '../../src/model/messages/control.ts';
 import type { Service } from '../../src/model/objects.ts';
 import type { NodeSpec, ServiceSpec, TaskSpec } from '../../src/model/spec.ts';
 import { TaskState } from '../../src/model/task-state.ts';
+import { isAll } from '../support/tier.ts';
 import { World } from './world.ts';
 
 const replicas = 6;
@@ -131,7 +132,7 @@ function isolateLeader(world: World): void {
   world.clock.timer(8_000, () => world.network.healAll());
 }
 
-const strikes = 12;
+const strikes = isAll ? 12 : 5;
 
 /** From the first write to the last, evenly. */
 function pointsOf(writes: number): readonly number[] {
@@ -142,7 +143,7 @@ test.each<[string, Order, (world: World) => void, number]>([
   ['the leader loses power, stop-first', 'stop-first', crashLeader, 41],
   ['the leader loses power, start-first', 'start-first', crashLeader, 2],
   ['the leader is cut off from the other managers', 'stop-first', isolateLeader, 3],
-])('an update completes, within its bounds, when at each of twelve points of it %s', async (_, order, fault, seed) => {
+])('an update completes, within its bounds, when at each of several points of it %s', async (_, order, fault, seed) => {
   // How many writes an update takes depends on the seed, so an undisturbed run counts them.
   const { writes } = await updated(seed, { order, at: Number.POSITIVE_INFINITY, fault });
   const points = pointsOf(writes);

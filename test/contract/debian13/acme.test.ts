@@ -18,6 +18,7 @@ import { internetThrough } from '../../../src/node/daemon/internet.ts';
 import { Outbound } from '../../../src/worker/outbound/outbound.ts';
 import { findProgram } from '../../../src/worker/system/programs.ts';
 import { startPebble } from '../../support/pebble.ts';
+import { isAll } from '../../support/tier.ts';
 import { listen, pemFor, Rig } from '../proxy-rig.ts';
 
 describe.skipIf(findProgram('pebble') === undefined)('with Pebble', () => {
@@ -117,7 +118,7 @@ describe.skipIf(findProgram('pebble') === undefined)('with Pebble', () => {
     rmSync(dir, { recursive: true, force: true });
   });
 
-  test.each(['sign-me-up', 'order-plz', 'my-order', 'authZ', 'chalZ', 'finalize-order', 'certZ'])(
+  test.each(['sign-me-up', 'order-plz', 'my-order', 'authZ', 'chalZ', 'finalize-order', 'certZ'].slice(isAll ? 0 : -2))(
     'the next leader gets the one certificate when the answer to /%s is lost',
     async (path) => {
       const before = pebble.issued();

@@ -152,7 +152,7 @@ const rows: readonly Row[] = [
   { name: "firewalld's check of the reverse path", over: 'ipv6', rules: reversePath },
 ];
 
-describe.each(['before', 'after'] as const)('with its rules added %s ours', (when) => {
+describe.each((['before', 'after'] as const).slice(isAll ? 0 : -1))('with its rules added %s ours', (when) => {
   test.for(rows)('traffic passes beside $name, or a problem has the line that mends it', async (row) => {
     await connect(when === 'before' ? undefined : row);
     await onBoth(row.rules);

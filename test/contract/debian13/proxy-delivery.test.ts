@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { hasBrowser, launchBrowser } from '../../e2e/browser.ts';
 import { execute } from '../../e2e/hosts.ts';
+import { isAll } from '../../support/tier.ts';
 import { listen, Rig, root } from '../proxy-rig.ts';
 
 const isVersion3 = !/version 2\./.test((await execute('haproxy', ['-v'])).stdout);
@@ -76,10 +77,12 @@ async function overHttp2(rig: Rig, servername: string) {
   return client;
 }
 
-describe.each([
-  ['an ordinary route', {}],
-  ['a route with headers, compress and sticky', allKeys],
-])('%s', (_, keys) => {
+describe.each(
+  [
+    ['an ordinary route', {}],
+    ['a route with headers, compress and sticky', allKeys],
+  ].slice(isAll ? 0 : -1),
+)('%s', (_, keys) => {
   describe.each([
     ['--http1.1', 'https://a.test'],
     ['--http2', 'https://a.test'],

@@ -1,6 +1,7 @@
 /** Drains and silent nodes, with real daemons. The tests share one cluster. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { isAll } from '../../support/tier.ts';
 import { beCalm, containers, nodeTable, running, taskTable } from '../cluster.ts';
 import { type Host, Hosts, until } from '../hosts.ts';
 import { failuresOf, Load } from '../load.ts';
@@ -51,10 +52,12 @@ async function requestsTo(targets: readonly Host[], port: number): Promise<Load>
 const statusOf = async ({ name }: Host) => (await nodeTable(first)).find(({ hostname }) => hostname === name)?.status;
 const untilDown = (host: Host) => until('it is down', async () => (await statusOf(host)) === 'Down' || undefined);
 
-test.each([
-  ['a drain', 3, 8081, ['--availability', 'drain']],
-  ['an eviction', 1, 8082, ['--label-add', 'busy=yes']],
-])('%s loses no request (replicas: %i)', async (_, replicas, port, change) => {
+test.each(
+  [
+    ['a drain', 3, 8081, ['--availability', 'drain']],
+    ['an eviction', 1, 8082, ['--label-add', 'busy=yes']],
+  ].slice(0, isAll ? undefined : 1),
+)('%s loses no request (replicas: %i)', async (_, replicas, port, change) => {
   const flags = [...slowStart, '--constraint', 'node.labels.busy!=yes'];
   await createOn(hosts, { name: 'web', replicas, port, on: [workers[0]], flags });
   const load = await requestsTo([first, workers[0]], port);
@@ -105,21 +108,22 @@ test('a task on a silent node keeps its traffic while its service has no other',
   expect(failuresOf(await load.stop())).toEqual([]);
 });
 
-test('one lost node is not braked, and the node that stalls under its task stays up', async () => {
-  const [lost, heir] = workers;
-  const flags = ['--health-cmd', ':', '--health-interval', '5s', '--constraint', 'node.role==worker'];
-  await createOn(hosts, { name: 'web', replicas: 1, port: 8085, on: [lost], flags });
-  await first.ok(beWatchful);
-  const since = `${Math.ceil(Date.now() / 1000)}`;
-  heals.push(stall([lost]));
-  await until('it moves', async () => (await taskTable(first, 'web')).find(({ node }) => node === heir.name));
-  const resume = stall([heir]);
-  await pause(graceMs + 1_000);
-  await resume();
-  await until('it runs', async () => (await running(first, 'web')).find(({ node }) => node === heir.name));
-  const events = await first.ok(['events', '--since', since, '--until', '0s', '--filter', 'type=node']);
-  expect(events.split('\n').filter((line) => line.includes('state.new=down'))).toEqual([
-    expect.stringContaining(`name=${lost.name}`),
-  ]);
-  expect(events).not.toContain('brake');
-});
+if (isAll)
+  test('one lost node is not braked, and the node that stalls under its task stays up', async () => {
+    const [lost, heir] = workers;
+    const flags = ['--health-cmd', ':', '--health-interval', '5s', '--constraint', 'node.role==worker'];
+    await createOn(hosts, { name: 'web', replicas: 1, port: 8085, on: [lost], flags });
+    await first.ok(beWatchful);
+    const since = `${Math.ceil(Date.now() / 1000)}`;
+    heals.push(stall([lost]));
+    await until('it moves', async () => (await taskTable(first, 'web')).find(({ node }) => node === heir.name));
+    const resume = stall([heir]);
+    await pause(graceMs + 1_000);
+    await resume();
+    await until('it runs', async () => (await running(first, 'web')).find(({ node }) => node === heir.name));
+    const events = await first.ok(['events', '--since', since, '--until', '0s', '--filter', 'type=node']);
+    expect(events.split('\n').filter((line) => line.includes('state.new=down'))).toEqual([
+      expect.stringContaining(`name=${lost.name}`),
+    ]);
+    expect(events).not.toContain('brake');
+  });

@@ -6,6 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { isAll } from '../../support/tier.ts';
 import { beCalm, beQuick, containers, leaderOf } from '../cluster.ts';
 import { type Host, type Hosts, until } from '../hosts.ts';
 import { failuresOf, Load, type Odd } from '../load.ts';
@@ -48,26 +49,27 @@ describe('the matrix of names, addresses and ports is what the store says', () =
   });
 
   test('after kill -9 and restart of the daemon on each host, while names there go on being answered', async () => {
-    for (const group of [[1], [2], [3, 4]]) {
+    for (const group of isAll ? [[1], [2], [3, 4]] : [[1], [3, 4]]) {
       const ask = hosts.host(group.includes(1) ? 2 : 1);
       await Promise.all(group.map((index) => killAndStart(hosts.host(index), ask)));
       await bed.matrix(hosts.hosts, ask);
     }
   });
 
-  test('after the leader changed', async () => {
-    const leader = await leaderOf(hosts, first);
-    const other = hosts.hosts.find((host) => host !== leader && host.index <= 3) ?? first;
-    await leader.stop('SIGTERM');
-    await until('another leader', async () => {
-      const next = await leaderOf(hosts, other).catch(() => leader);
-      return next === leader ? undefined : next;
+  if (isAll)
+    test('after the leader changed', async () => {
+      const leader = await leaderOf(hosts, first);
+      const other = hosts.hosts.find((host) => host !== leader && host.index <= 3) ?? first;
+      await leader.stop('SIGTERM');
+      await until('another leader', async () => {
+        const next = await leaderOf(hosts, other).catch(() => leader);
+        return next === leader ? undefined : next;
+      });
+      await leader.start();
+      await bed.allReady(other);
+      await bed.settled(other);
+      await bed.matrix(hosts.hosts, other);
     });
-    await leader.start();
-    await bed.allReady(other);
-    await bed.settled(other);
-    await bed.matrix(hosts.hosts, other);
-  });
 
   test('with fifty more services; after they are gone, and a network was removed and made again', async () => {
     const names = Array.from({ length: 50 }, (_, at) => `s${at}`);

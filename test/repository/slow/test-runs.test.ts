@@ -46,7 +46,7 @@ test('npm test and test:ci together run every file but the further ones and the 
 });
 
 test('the release check runs each further file once', async () => {
-  const runs = ['all-e2e', 'all-apps'].map((name) => listFiles(selections[name].args, { TESTS: 'all' }));
+  const runs = ['all-code', 'all-e2e', 'all-apps'].map((name) => listFiles(selections[name].args, { TESTS: 'all' }));
   const files = (await Promise.all(runs)).flat().map((line) => line.replace(/^\[.*\] /, ''));
   const further = globSync('{src,test,packages/*/{src,test}}/**/further/**/*.test.ts', { cwd: installedPath('') });
   expect(files.filter((file) => file.includes('/further/')).sort()).toEqual(further.sort());

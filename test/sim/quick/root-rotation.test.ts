@@ -10,10 +10,11 @@ import { createRequest, generateKey, issueNodeCertificate } from '../../../src/p
 import { issuerOfRoot } from '../../../src/pki/facts.ts';
 import { createAuthority } from '../../../src/pki/root.ts';
 import { memoryDescription } from '../../../src/worker/executor/memory.ts';
+import { listSeeds } from '../../support/tier.ts';
 import { clusterId } from '../dialer.ts';
 import { World } from '../world.ts';
 
-const seeds = [1, 2, 3, 4, 5, 6, 7, 8];
+const seeds = listSeeds(3, 8);
 const root = createAuthority(new VirtualClock().now());
 
 function clusterOf(world: World): Cluster | undefined {

@@ -4,9 +4,10 @@
  */
 import { describe, expect, test } from 'vitest';
 import { TaskState } from '../../../src/model/task-state.ts';
+import { listSeeds } from '../../support/tier.ts';
 import { World } from '../world.ts';
 
-const seeds = [1, 2, 3, 4, 5, 6, 7, 8];
+const seeds = listSeeds(3, 8);
 
 function agentWithTasks(world: World) {
   const agent = world.agents.find(({ executor }) => executor.running().length > 0);

@@ -7,7 +7,8 @@ import { hostile, lie, walkWithLiar } from '../core/hostile.ts';
 import { Cluster } from '../driver/cluster.ts';
 
 test('no core stops for what a hostile member says', () => {
-  for (let seed = 1000; seed < 1500; seed += 1) walkWithLiar(seed, 2000);
+  const count = process.env['TESTS'] === 'all' ? 500 : 100;
+  for (let seed = 1000; seed < 1000 + count; seed += 1) walkWithLiar(seed, 2000);
 });
 
 /**

@@ -117,7 +117,7 @@ function walk(seed: number): Outcome {
 
 test('random: no schedule of loss, doubling, reordering, crashes and membership changes breaks safety', () => {
   const from = Number(process.env['RAFT_SEED'] ?? 1);
-  const count = Number(process.env['RAFT_SEEDS'] ?? 250);
+  const count = Number(process.env['RAFT_SEEDS'] ?? (process.env['TESTS'] === 'all' ? 250 : 100));
   const total = { commit: 0, leaders: 0, snapshots: 0, joint: 0, reads: 0 };
   for (let seed = from; seed < from + count; seed += 1) {
     try {
