@@ -5,7 +5,7 @@ const errorCodes = [
   'out_of_sequence', // the object has changed since it was read
   'port_in_use',
   'route_in_use',
-  'in_use_by_task', // ends when the task has stopped
+  'in_use_by_task', // ends when the task has stopped, or a volume's export, import or backup has ended
   'unknown_endpoint', // the daemon is older than its client
   'manager_disk', // a manager's disk or log has held up the change
   'outcome_unknown', // the leader or another peer was lost before it answered

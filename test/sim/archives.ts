@@ -153,9 +153,15 @@ export class HostArchives implements VolumeArchives {
     });
   }
 
+  refuseBusy(name: string): void {
+    if (this.#busy.has(name))
+      throw new ClusterError('conflict', 'an export, import or backup of the volume is under way: try again after it', {
+        details: { code: 'in_use_by_task' },
+      });
+  }
+
   async #alone(names: readonly string[], work: () => Promise<void>): Promise<void> {
-    if (names.some((name) => this.#busy.has(name)))
-      throw new ClusterError('conflict', 'an export, import or backup of the volume is under way: try again after it');
+    for (const name of names) this.refuseBusy(name);
     for (const name of names) this.#busy.add(name);
     await work().finally(async () => {
       await this.#pass(); // it removes its draft

@@ -69,7 +69,7 @@ export class HostVolumes {
         names: () =>
           process.outside(async () => [...(await disk.names()), ...archives.withArriving([]).map(({ name }) => name)]),
         list: (...which) => process.outside(() => disk.list(...which).then((all) => archives.withArriving(all))),
-        remove: (...which) => process.outside(() => disk.remove(...which)),
+        remove: (...which) => process.outside(async () => (archives.refuseBusy(which[0]), disk.remove(...which))),
         has: (name) => archives.whenImported([name], () => process.outside(() => disk.has(name))),
         hasBindSource: async (path) => this.paths.has(path),
         hasBindFiles: (path, folder) => process.outside(async () => this.#world.folders.hasFiles(disk, path, folder)),

@@ -34,7 +34,7 @@ export function addEngineHandlers(app: FastifyInstance, context: ApiContext): vo
     const wrong = types.find((type) => !usageTypes.includes(type));
     if (wrong !== undefined) throw invalid(`unknown object type: ${wrong}`);
     const wants = (type: string) => types.length === 0 || types.includes(type);
-    const volumes = wants('volume') ? (await readVolumes(context, true)).volumes : null;
+    const volumes = wants('volume') ? await readVolumes(context, true) : null;
     const list = wants('image') ? await manager(context).call('image.list', {}) : undefined;
     const [view, now] = [freshView(context), context.clock.now()];
     const show = (task: Task) => listedContainer(view, isReadOnly(context, request) ? hideTaskValues(task) : task, now);

@@ -1,4 +1,6 @@
 import { beforeEach, describe, expect, test, vi } from 'vitest';
+import { stackLabel } from '../../model/services/labels.ts';
+import { readVolumeList } from '../../model/volumes/volume.ts';
 import { memoryDescription } from '../../worker/executor/memory.ts';
 import { MemoryVolumes } from '../../worker/executor/memory-volumes.ts';
 import { assignedTask } from '../../worker/testing/tasks.ts';
@@ -93,11 +95,58 @@ describe('volumes of all nodes', () => {
     await api.post('/volumes/create', { Name: 'share', DriverOpts: nfs });
     const { Name } = (await api.post('/volumes/create', {})).body;
     expect(Name).toMatch(/^[0-9a-f]{64}$/);
-    expect((await api.post('/volumes/prune')).body).toEqual({ VolumesDeleted: [Name], SpaceReclaimed: 0 });
+    expect((await api.post('/volumes/prune')).body).toMatchObject({ VolumesDeleted: [Name], SpaceReclaimed: 0 });
     const all = `/volumes/prune?filters=${filters({ all: ['true'] })}`;
-    // `old` is on a node that is away.
+    await api.delete('/volumes/old?force=1');
     expect((await api.post(all)).body['VolumesDeleted']).toEqual(['data']);
     expect((await api.get('/volumes/share')).status).toBe(200);
+  });
+});
+
+describe('a volume of a silent node', () => {
+  const prune = (filter: object) => api.post(`/volumes/prune?filters=${filters(filter)}`);
+
+  test('has unknown labels and options, and matches only the label of its reported stack', async () => {
+    await api.node.addNode('n4', { volumes: [{ name: 'shop_db', usedBy: 'shop_db.1', usedAt: 5, stack: 'shop' }] });
+    const { body } = await api.get(`/volumes?filters=${filters({ label: [`${stackLabel}=shop`] })}`);
+    expect(body['Volumes']).toMatchObject([
+      { Name: 'shop_db', Labels: null, Options: null, Status: { Nodes: [{ IsSilent: true, Stack: 'shop' }] } },
+    ]);
+  });
+
+  test.each([
+    ['label!', 'keep'],
+    ['label', 'tier=db'],
+  ])('outlasts a prune by %s=%s although its node is back in time, and the prune fails', async (key, value) => {
+    await leaveVolumes();
+    const third = new MemoryVolumes({ clock: api.node.clock, description: memoryDescription });
+    third.use(assignedTask('t3', { spec: mounting('old', { Labels: { keep: '1' } }) }));
+    third.release('t3');
+    const list = first.list.bind(first);
+    vi.spyOn(first, 'list').mockImplementation(async (...which) =>
+      list(...which).finally(() => api.node.volumes.set('n3', third)),
+    );
+    const { status, body } = await prune({ all: ['true'], [key]: [value] });
+    expect([await third.has('old'), await first.has('data')]).toEqual([true, false]);
+    expect([status, body['message']]).toEqual([
+      504,
+      expect.stringMatching(/^cannot prune old: node host-n3 does not answer.*\ndeleted: data$/),
+    ]);
+  });
+
+  test('does not fail a prune that spares named volumes', async () => {
+    expect(await prune({})).toMatchObject({
+      status: 200,
+      body: { Warnings: ['node host-n3 does not answer: its volumes are not pruned'] },
+    });
+  });
+
+  test.each([
+    ['a leader of 0.10.0, by its hostname', {}, ['unknown', 'unknown']],
+    ['this release, by its id', { silentIds: ['gone'] }, ['unknown', { labels: {}, options: {} }]],
+  ])('is recognised in the list of %s', (_, more, settings) => {
+    const volumes = ['gone', 'new'].map((nodeId) => ({ name: 'data', nodeId, hostname: 'h', labels: {}, options: {} }));
+    expect(readVolumeList({ volumes, silent: ['h'], ...more }).volumes.map((copy) => copy.settings)).toEqual(settings);
   });
 });
 

@@ -24,7 +24,8 @@ async function withCopies(ages: Record<string, number[]>, labels = {}) {
     }
   }
   await api.node.addNode('n2', { volumes: await disk.list(false) });
-  api.node.volumes.set('n2', disk);
+  const empty = new MemoryVolumes({ clock, description: memoryDescription });
+  api.node.volumes.set(api.node.info().nodeId, empty).set('n2', disk);
   const left = async () => (await disk.list(false)).flatMap(({ name, mark }) => (mark ? name : []));
   return { api, names, left };
 }

@@ -1,8 +1,7 @@
 import type { Command } from 'commander';
-import type { ApiService, ApiTask, ApiVolume, Client } from '../../client/index.ts';
+import type { ApiService, ApiTask, Client } from '../../client/index.ts';
 import { inParts } from '../../client/request.ts';
 import { isKind } from '../../lib/errors.ts';
-import { listed } from '../../lib/listed.ts';
 import { stopGraceMs } from '../../model/defaults.ts';
 import { stackLabel } from '../../model/services/labels.ts';
 import { isTerminal } from '../../model/task-state.ts';
@@ -14,11 +13,10 @@ import { printWarnings } from '../output/warnings.ts';
 import { readNode, readTask } from '../read-task.ts';
 import { listNodesOf } from '../service/wait/read-services.ts';
 import { SlowStops } from '../service/wait/slow-stops.ts';
-import { declaresVolume, keepMountingSlots, mountsVolume } from '../volume/mounting-slots.ts';
 import { retryWhile, timeLimit, timeoutOption, WaitEnded, waitUntil } from '../waiting.ts';
 import { groupForRequests, tryTogether } from './many-services.ts';
 import { removeImages } from './remove-images.ts';
-import { listVolumesOf } from './volumes.ts';
+import { explainStaying, findStackVolumes, type StackVolumes, type UnendedTask } from './volumes.ts';
 
 export function define(command: Command, ctx: Context): void {
   command
@@ -38,6 +36,8 @@ export function define(command: Command, ctx: Context): void {
  */
 const detachedTimeout = 30e9;
 const pollMs = 500;
+/** A wait for a volume that no running task explains is mentioned after this time. */
+const noticeMs = 10_000;
 
 interface Options {
   readonly detach?: boolean;
@@ -55,20 +55,24 @@ async function removeStack(
   ctx: Context,
   stack: string,
   { detach, timeout, volumes = false }: Options,
-  all: readonly string[],
+  leaving: readonly string[],
 ): Promise<void> {
   const client = await ctx.client();
   const services = await client.services.list({ label: [`${stackLabel}=${stack}`] });
-  const { own, reasonsToStay } = volumes
-    ? await findVolumes(client, stack, services, all)
-    : { own: [], reasonsToStay: [] };
-  const removals = [...(await find(client, stack, services)), ...own];
+  const subject = { stack, services, leaving };
+  const toRemoval = (name: string): Removal => ({
+    kind: 'volume',
+    name,
+    remove: () => client.volumes.remove(name, {}),
+  });
+  const before = volumes ? await findStackVolumes(client, subject) : undefined;
+  const removals = [...(await find(client, stack, services)), ...(before?.own ?? []).map(toRemoval)];
   const waits = volumes || detach === false;
   const graceMs = waits ? Math.max(0, ...services.map(({ Spec }) => stopGraceMs(Spec.TaskTemplate))) : 0;
   const reportStops = createStopReporter(ctx, client, services);
   const wait = { see: `tscluster stack ps ${stack}`, limit: timeLimit(ctx, timeout ?? 600e9 + graceMs * 1e6) };
   const namespace = volumes ? spellForImage(stack) : undefined;
-  if (removals.length === 0) {
+  if (removals.length === 0 && !before?.unreached.length) {
     // A plain `stack rm` leaves images. A mistyped `Shop` must not find those of `shop`.
     if (namespace === stack && (await removeImages(ctx, stack, { ...wait, pollMs }))) return;
     ctx.stderr.write(`${describeNotFound(stack, `Nothing found in stack: ${stack}`)}\n`);
@@ -77,10 +81,18 @@ async function removeStack(
   }
   const carryOut = async ({ kind, name, remove }: Removal): Promise<void> => {
     ctx.stdout.write(`Removing ${kind} ${name}\n`);
+    let noticeAt = kind === 'volume' ? ctx.clock.monotonic() + noticeMs : Number.POSITIVE_INFINITY;
+    const onRetry = async (): Promise<void> => {
+      await reportStops();
+      if (ctx.clock.monotonic() < noticeAt || (await mayRun(client, services))) return;
+      ctx.stderr.write(`Waiting until no backup, export or container uses volume ${name}\n`);
+      noticeAt = Number.POSITIVE_INFINITY;
+    };
     try {
-      // Networks and volumes stay until the last task of the removed services has stopped.
+      // Networks and volumes stay until the last task of the removed services has stopped, and a
+      // volume until its backup has ended.
       const limit = timeout === undefined && !waits ? timeLimit(ctx, detachedTimeout) : wait.limit;
-      await retryWhile(ctx, 'in_use_by_task', { ...wait, limit, onRetry: reportStops }, remove);
+      await retryWhile(ctx, 'in_use_by_task', { ...wait, limit, onRetry }, remove);
     } catch (error) {
       if (error instanceof WaitEnded) throw error;
       ctx.stderr.write(`Failed to remove ${kind} ${name}: ${describeError(error)}\n`);
@@ -88,17 +100,38 @@ async function removeStack(
     }
   };
   for (const removal of removals) await carryOut(removal);
-  printWarnings(ctx, { Warnings: reasonsToStay });
   if (!waits) return;
   await waitUntil(ctx, { ...wait, pollMs }, async () => {
     if (!(await mayRun(client, services))) return true;
     await reportStops();
     return false;
   });
-  // A task that first writes to an anonymous volume as it stops gives the stack one more.
-  for (const late of volumes ? (await findVolumes(client, stack, [])).own : [])
-    if (!own.some(({ name }) => name === late.name)) await carryOut(late);
-  if (namespace !== undefined) await removeImages(ctx, namespace, { ...wait, pollMs });
+  if (before === undefined || namespace === undefined) return;
+  // A node may have come back meanwhile. And a task that first writes to an anonymous volume as it
+  // stops gives the stack one more.
+  const after = await findStackVolumes(client, subject, await listUnendedTasks(client, services));
+  for (const name of after.own) if (!before.own.includes(name)) await carryOut(toRemoval(name));
+  await reportLeftVolumes(ctx, stack, after, before.own);
+  await removeImages(ctx, namespace, { ...wait, pollMs });
+}
+
+/**
+ * Fails the command for the volumes on silent nodes, and warns of those that are not the stack's.
+ * The removal of those in `tried` has reported its own failure.
+ */
+async function reportLeftVolumes(
+  ctx: Context,
+  stack: string,
+  { unreached, staying }: StackVolumes,
+  tried: readonly string[],
+): Promise<void> {
+  const others = staying.filter(({ Name }) => !tried.includes(Name));
+  printWarnings(ctx, { Warnings: await explainStaying(await ctx.client(), stack, others) });
+  for (const { name, node } of unreached.filter((volume) => !tried.includes(volume.name))) {
+    const advice = `Repeat this command when the node is back. If it is gone for good, run "tscluster volume rm --force ${name}"`;
+    ctx.stderr.write(`Failed to remove volume ${name}: it is left on ${node}, which does not answer. ${advice}\n`);
+    ctx.fail(1);
+  }
 }
 
 /** Makes a function that names the tasks of these removed services which are slow to stop. */
@@ -154,56 +187,6 @@ function listServiceRemovals(client: Client, group: readonly ApiService[]): read
   return group.map(({ ID, Spec }) => ({ kind: 'service', name: Spec.Name, remove: () => remove(ID) }));
 }
 
-/**
- * Finds the volumes that have the stack's label, and describes the others that its services mount.
- * An import or another stack has made those other volumes, so they stay, and the next stack of this
- * name would start on their files. That does not hold for those of the stacks in `leaving`.
- */
-async function findVolumes(
-  client: Client,
-  stack: string,
-  services: readonly ApiService[],
-  leaving: readonly string[] = [],
-): Promise<{ own: readonly Removal[]; reasonsToStay: readonly string[] }> {
-  const specs = services.map(({ Spec }) => Spec);
-  const keptNames = services.flatMap(({ TsCluster }) => TsCluster?.KeptVolumes ?? []).map(({ Name }) => Name);
-  const [labelled, all] = await Promise.all([
-    client.volumes.list({ label: [`${stackLabel}=${stack}`] }),
-    listVolumesOf(client, specs, keptNames),
-  ]);
-  // The next stack of this name would wait for a volume that was lost with a removed node.
-  const lost = (all.Lost ?? []).filter(({ Name, Slots }) => services.some((one) => declaresVolume(one, Name, Slots)));
-  const names = [...new Set([...(labelled.Volumes ?? []), ...lost].map(({ Name }) => Name))];
-  const staying = (all.Volumes ?? []).filter(
-    (volume) =>
-      !names.includes(volume.Name) &&
-      !leaving.includes(volume.Labels?.[stackLabel] ?? '') &&
-      listUsers(volume, services).length > 0,
-  );
-  const sharing = await inParts(
-    staying.map(({ Name }) => Name),
-    (part) => client.services.listUsers('volume', part),
-  );
-  const others = sharing.filter(({ Spec }) => Spec.Labels[stackLabel] !== stack);
-  const reasonsToStay = staying.map((volume) => {
-    const users = listUsers(volume, others);
-    const when = users.length === 0 ? '' : ` once it is no longer used by ${listed(users)}`;
-    return `volume ${volume.Name} stays, because the stack has not created it. To delete it with its files${when}, run "tscluster volume rm ${volume.Name}"`;
-  });
-  return {
-    own: names.map((name) => ({ kind: 'volume', name, remove: () => client.volumes.remove(name, {}) })),
-    reasonsToStay,
-  };
-}
-
-/** Lists the names of those services that mount the volume, in any of their slots. */
-function listUsers({ Name, Status }: ApiVolume, services: readonly ApiService[]): readonly string[] {
-  const slots = (Status?.Nodes ?? []).flatMap(({ Claim }) => Claim?.Slots ?? []);
-  return services
-    .filter((service) => mountsVolume(service, Name) || keepMountingSlots(slots, Name, [service]).length > 0)
-    .map(({ Spec }) => Spec.Name);
-}
-
 /** Lists the tasks of removed services, which filters by service or label no longer find. */
 async function listLeftTasks(client: Client, services: readonly ApiService[]): Promise<readonly ApiTask[]> {
   const ids = new Set(services.map(({ ID }) => ID));
@@ -211,9 +194,15 @@ async function listLeftTasks(client: Client, services: readonly ApiService[]): P
   return (await inParts(prefixes, (name) => client.tasks.list({ name }))).filter(({ ServiceID }) => ids.has(ServiceID));
 }
 
+/** Lists the tasks of these removed services that have yet to end, with their nodes. */
+async function listUnendedTasks(client: Client, services: readonly ApiService[]): Promise<readonly UnendedTask[]> {
+  const tasks = (await listLeftTasks(client, services)).filter((task) => !isTerminal(readTask(task).status.state));
+  const nodes = new Map((await listNodesOf(client, tasks)).map((node) => [node.ID, node]));
+  return tasks.map((task) => ({ task, node: nodes.get(task.NodeID ?? '') }));
+}
+
 /** Whether a task of these removed services has yet to end, on a node that is not down. */
 async function mayRun(client: Client, services: readonly ApiService[]): Promise<boolean> {
-  const tasks = (await listLeftTasks(client, services)).filter((task) => !isTerminal(readTask(task).status.state));
-  const nodes = new Map((await listNodesOf(client, tasks)).map((node) => [node.ID, readNode(node)]));
-  return tasks.map(readTask).some((task) => !isLost(task, nodes.get(task.nodeId)));
+  const unended = await listUnendedTasks(client, services);
+  return unended.some(({ task, node }) => !isLost(readTask(task), node && readNode(node)));
 }

@@ -204,7 +204,11 @@ export class Mover extends CommitLoop {
       const isAtHand = source?.status.state === 'ready' && original && !original.mark && !source.isUnreported;
       if (mark?.moveId !== id || !isAtHand) continue;
       this.#cleaned.add(id);
-      ask(to, { kind: 'removeVolume', name, moveId: id, keepsOld: true }).catch(() => this.#cleaned.delete(id));
+      const askLater = (): boolean => this.#cleaned.delete(id);
+      ask(to, { kind: 'removeVolume', name, moveId: id, keepsOld: true }).then(
+        (reply) => reply ?? askLater(),
+        askLater,
+      );
     }
   }
 }

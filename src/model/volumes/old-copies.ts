@@ -1,6 +1,8 @@
 /** Which of the copies that moves have left a prune may delete, and a move may replace. Pure. */
 
-import { importUser, listUses, type VolumeFacts } from './volume.ts';
+import { importUser, listUses, type VolumeFacts, type VolumeSettings } from './volume.ts';
+
+type Copy = Omit<VolumeFacts, keyof VolumeSettings>;
 
 /**
  * Whether `current` has taken the place of the `marked` copy: it is the same folder, or a restore
@@ -10,7 +12,7 @@ import { importUser, listUses, type VolumeFacts } from './volume.ts';
  * A restore or import cannot simply keep `createdAt`, because retention reads from that time which
  * backup was the last of the replaced files.
  */
-export function hasTakenPlaceOf(current: VolumeFacts, marked: VolumeFacts): boolean {
+export function hasTakenPlaceOf(current: Copy, marked: Copy): boolean {
   if (current.createdAt === marked.createdAt) return true;
   if (!listUses(current).some(({ usedBy }) => usedBy === importUser)) return false;
   const [now, then] = [current.stamp, marked.stamp];

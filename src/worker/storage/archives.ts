@@ -237,7 +237,9 @@ export class Archives implements VolumeArchives {
 
   refuseBusy(name: string): void {
     if (this.#busy.has(name))
-      throw new ClusterError('conflict', 'an export, import or backup of the volume is under way: try again after it');
+      throw new ClusterError('conflict', 'an export, import or backup of the volume is under way: try again after it', {
+        details: { code: 'in_use_by_task' },
+      });
   }
 
   /** Runs `work` with the volumes locked against other exports, backups and imports. */

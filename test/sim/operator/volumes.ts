@@ -6,7 +6,7 @@ import { ClusterError } from '../../../src/lib/errors.ts';
 import type { ManagerBackend } from '../../../src/model/messages/control.ts';
 import type { Task } from '../../../src/model/objects.ts';
 import { isJobSpec } from '../../../src/model/services/job.ts';
-
+import { readVolumeList } from '../../../src/model/volumes/volume.ts';
 import { mountsOf } from '../files.ts';
 import { checkFailure } from '../violations.ts';
 import type { Terminal } from './terminal.ts';
@@ -19,7 +19,7 @@ export async function moveVolume(terminal: Terminal, name: string): Promise<void
 /** Deletes a copy that the cluster calls old or partial, which gives nothing up. */
 export async function prune(terminal: Terminal): Promise<void> {
   await terminal.run('prune', async (backend) => {
-    const list = await backend.call('volume.list', { withSizes: false });
+    const list = readVolumeList(await backend.call('volume.list', { withSizes: false }));
     for (const { shown, which } of terminal.world.files.volumes.flatMap((name) => listPrunableCopies(list, name))) {
       terminal.world.trace(`operator: prune ${shown}`);
       await backend.call('volume.remove', { ...which, force: false });
