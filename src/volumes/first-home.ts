@@ -24,7 +24,9 @@ export function findFirstHome({ view, look }: Sight, service: Pick<Service, 'id'
   const sources = listDataBinds(view, task, spec);
   const findFiles = (node: Node, source: string): NodeReply | undefined => {
     const path = expandSource(source, { ...task, nodeId: node.id }, node);
-    return path === undefined ? undefined : look(node.id, { kind: 'findFiles', path });
+    const reply = path === undefined ? 'unknown' : look(node.id, { kind: 'findFiles', path });
+    // A silent node wins no first task, and loses none that a record gives it.
+    return reply === 'unknown' ? undefined : reply;
   };
   const makeHome = (node: Node, filled: readonly string[]): BindHome => ({
     service: spec.Name,

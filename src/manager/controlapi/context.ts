@@ -51,8 +51,8 @@ export interface ControlApiOptions {
    * answer.
    */
   readonly ask?: (nodeId: string, request: NodeRequest) => Promise<NodeReply | undefined>;
-  /** Asks a node whether its task accepts connections. Undefined: it cannot tell, or is silent. */
-  readonly examinePort?: (nodeId: string, question: PortQuestion) => Promise<PortFinding | undefined>;
+  /** Asks a node whether its task accepts connections. Undefined: it cannot tell. */
+  readonly examinePort?: (nodeId: string, question: PortQuestion) => Promise<PortFinding | 'silent' | undefined>;
 }
 
 export interface AccessRequest {

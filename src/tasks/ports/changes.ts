@@ -29,8 +29,8 @@ export interface PortWrite {
   /** The service before the write. */
   readonly service: Service;
   readonly spec: ServiceSpec;
-  /** Returns what the task's node has found for a port. Undefined: it cannot tell, or is silent. */
-  readonly examine: (task: Task, port: number) => PortFinding | undefined;
+  /** Returns what the task's node has found for a port. Unknown: it cannot tell, or is silent. */
+  readonly examine: (task: Task, port: number) => PortFinding | 'unknown';
 }
 
 interface PortChange {
@@ -61,7 +61,7 @@ export function findPortChangeRefusal(write: PortWrite): string | undefined {
   // No change is left out after a refusal, since the first look has to note all questions.
   const [wrong] = distinct.slice(0, changedPortsMax).filter(({ from, to }) => {
     const found = tasks.map((task) => ({ old: examine(task, from), next: examine(task, to) }));
-    return found.some(({ old, next }) => accepts(old) && next?.elsewhere) && !found.some(({ next }) => accepts(next));
+    return found.some(({ old, next }) => accepts(old) && refuses(next)) && !found.some(({ next }) => accepts(next));
   });
   if (wrong === undefined) return undefined;
   const { subject, from, to } = wrong;
@@ -109,8 +109,12 @@ function sampleTasks({ view, service }: PortWrite, counts: (task: Task) => boole
   return running.filter((_, at) => at === 0 || at === running.length - 1);
 }
 
-function accepts(finding: PortFinding | undefined): boolean {
-  return finding !== undefined && finding.elsewhere === undefined;
+function accepts(finding: PortFinding | 'unknown'): boolean {
+  return finding !== 'unknown' && finding.elsewhere === undefined;
+}
+
+function refuses(finding: PortFinding | 'unknown'): boolean {
+  return finding !== 'unknown' && finding.elsewhere !== undefined;
 }
 
 function listRouteChanges(task: Task, { view, service, spec }: PortWrite): readonly PortChange[] {

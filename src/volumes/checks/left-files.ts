@@ -21,8 +21,8 @@ import { getCopy, listCopies } from '../claims.ts';
 import { findDefinition, isRemote } from '../definitions.ts';
 import { compileSource, type LeftPlace } from './left-data.ts';
 
-/** Returns a node's answer. Undefined: the node is silent, or has not been asked yet. */
-export type Look = (nodeId: string, question: VolumeQuestion) => NodeReply | undefined;
+/** Returns a node's answer. Unknown: the node is silent, or has not been asked yet. */
+export type Look = (nodeId: string, question: VolumeQuestion) => NodeReply | 'unknown';
 
 /** The cluster as the writer may know it. */
 export interface Sight {
@@ -71,13 +71,20 @@ export function findLeftFiles(sight: Sight, place: LeftPlace): LeftData | undefi
       copies: isCopyable && holders.every(({ copy }) => copy) ? holders.flatMap(({ copy }) => copy ?? []) : [],
     }),
   };
-  return current.Target === unknownPath ? completeFormer(sight, place, finding, first.facts) : finding;
+  return current.Target === unknownPath ? completeFormer(sight, place, finding, first) : finding;
 }
 
 /** Adds what only its node knows of a service without a record: a volume's labels and target. */
-function completeFormer(sight: Sight, { spec }: LeftPlace, left: LeftData, facts?: VolumeFacts): LeftData | undefined {
+function completeFormer(
+  sight: Sight,
+  { spec }: LeftPlace,
+  left: LeftData,
+  site: Site & Contents,
+): LeftData | undefined {
+  const { facts, node, source } = site;
+  const stack = facts === undefined ? getCopy(sight.view, node, source).reported?.stack : facts.labels[stackLabel];
   // A service of another stack may have had the same name.
-  if (![undefined, spec.Labels[stackLabel]].includes(facts?.labels[stackLabel])) return undefined;
+  if (stack && stack !== spec.Labels[stackLabel]) return undefined;
   const target = facts?.usedBy.startsWith(`${spec.Name}.`) ? facts.target : undefined;
   const Labels = facts?.labels ?? { [stackLabel]: spec.Labels[stackLabel] ?? '' };
   const current = { ...left.current, Target: target ?? left.path, VolumeOptions: { Labels } };
@@ -144,10 +151,14 @@ function readFolder({ Target, VolumeOptions }: Mount, path: string): string {
 function readContents({ view, look }: Sight, { Type }: Mount, { node, source }: Site, folder: string): Contents {
   // A subpath may have templates too. The whole source then answers for it.
   const part = { folder: folder.includes('{{') ? '' : folder };
-  if (Type === 'bind') return { hasFiles: look(node.id, { kind: 'findFiles', path: source, ...part })?.hasFiles };
+  if (Type === 'bind') {
+    const reply = look(node.id, { kind: 'findFiles', path: source, ...part });
+    return { hasFiles: reply === 'unknown' ? undefined : reply.hasFiles };
+  }
   const { claim, reported } = getCopy(view, node, source);
   if (claim?.state === 'missing') return { hasFiles: false };
-  const volumes = look(node.id, { kind: 'listVolumes', withSizes: false, name: source, ...part })?.volumes;
+  const reply = look(node.id, { kind: 'listVolumes', withSizes: false, name: source, ...part });
+  const volumes = reply === 'unknown' ? undefined : reply.volumes;
   // No task can use a copy that a move or an import has marked.
   if (volumes === undefined) return { hasFiles: reported?.mark === undefined ? undefined : false };
   const facts = volumes.find(({ name, mark }) => name === source && mark === undefined);

@@ -55,7 +55,19 @@ describe.each([
     const both = [80, 81].map((port) => ({ address: '0.0.0.0', port }));
     const listListeners = { both: async () => both, blind: async () => [], silent: () => new Promise(() => {}) }[kind];
     for (const { programs } of rig.world.agents) vi.spyOn(programs, 'listListeners').mockImplementation(listListeners);
-    expect(await deploy(rig, lead(81), '--detach')).toMatchObject({ code: 0 });
+    const { code, text } = await deploy(rig, lead(81), '--detach');
+    const warnings = text.match(/WARNING: node a\d does not answer, so it was not checked whether shop_web/g) ?? [];
+    expect([code, warnings.length > 0]).toEqual([0, kind === 'silent']);
+    expect(warnings).toEqual([...new Set(warnings)]);
+  });
+
+  test('is refused if the nodes answer only at the second try', async () => {
+    const rig = await open(lead(80));
+    for (const host of rig.world.agents) host.crash();
+    await rig.world.pass(100);
+    rig.world.clock.timer(1_000, () => rig.world.agents.map((host) => host.start()));
+    const refused = { code: 1, text: expect.stringContaining(`${subject} would stop working`) };
+    expect(await rig.update('web', `-d ${flags}`)).toMatchObject(refused);
   });
 
   test('passes as the correction of a wrong port, and so does the rollback of that', async () => {

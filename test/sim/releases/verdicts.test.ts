@@ -291,6 +291,17 @@ describe('a route whose port is open, but which a proxy does not reach', () => {
     expect(await deploy(rig, site)).toMatchObject({ code: 0, outcome: 'worked' });
   });
 
+  test('fails nothing if the proxy is silent, and the command names its node', async () => {
+    const { rig, site } = await openBehindProxy();
+    const [host] = rig.world.agents;
+    host.crash();
+    host.routeAnswers = () => new Promise(() => {});
+    await rig.world.pass(1_000);
+    host.start();
+    const text = expect.stringContaining(`WARNING: node ${host.name} does not answer, so it was not checked`);
+    expect(await deploy(rig, { ...site, user: '1' })).toEqual({ code: 0, text, outcome: 'worked' });
+  });
+
   test('fails nothing if the proxy is only late', async () => {
     const { rig, proxy, site } = await openBehindProxy();
     proxy.reaches = () => hasOldTask(rig);

@@ -1,14 +1,15 @@
 /** Asks the nodes about files and ports for a transaction, which cannot wait for them itself. */
 
 import { limitView, readLimit, seesVolume } from '../../../access/view.ts';
-import { deadline } from '../../../lib/clock.ts';
 import { owns } from '../../../model/access.ts';
-import type { NodeReply } from '../../../model/messages/node-request.ts';
+import type { NodeReply, VolumeQuestion } from '../../../model/messages/node-request.ts';
 import type { PortFinding } from '../../../model/messages/ports.ts';
 import type { Task } from '../../../model/objects.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { listRemoved, type RemovedService } from '../../../model/volumes/removed.ts';
+import { getHostname } from '../../../tasks/name.ts';
 import type { Sight } from '../../../volumes/checks/left-files.ts';
+import { askUntilAnswered } from '../../node-checks.ts';
 import type { Transaction } from '../../store/port.ts';
 import type { ControlApiOptions } from '../context.ts';
 
@@ -28,8 +29,10 @@ export class Inquiry {
   readonly #limitedTo: string | undefined;
   /** Each asks its node, and keeps the answer. */
   readonly #questions = new Map<string, () => Promise<unknown>>();
-  readonly #findings = new Map<string, PortFinding | undefined>();
-  readonly #replies = new Map<string, NodeReply | undefined>();
+  readonly #findings = new Map<string, PortFinding | 'silent' | undefined>();
+  readonly #replies = new Map<string, NodeReply | 'silent' | undefined>();
+  /** Each with the name of its service, unless it concerns the whole write. */
+  readonly #warnings = new Map<string, string | undefined>();
   #hasAsked = false;
 
   constructor(options: InquiryOptions, limitedTo: string | undefined) {
@@ -56,19 +59,42 @@ export class Inquiry {
       seesVolume: (name) => id === undefined || seesVolume(whole, readLimit(whole, id), name),
       look: (nodeId, question) => {
         const key = JSON.stringify([nodeId, question]);
-        this.#note(key, async () => this.#replies.set(key, await this.#options.ask?.(nodeId, question)));
-        return this.#replies.get(key);
+        this.#note(key, async () => this.#replies.set(key, await this.#askNode(nodeId, question)));
+        const reply = this.#replies.get(key);
+        if (reply !== 'silent') return reply ?? 'unknown';
+        this.#warn(nodeId, 'it was not checked which files it has for the mounts of this service');
+        return 'unknown';
       },
     };
   }
 
   /** Looks whether the task accepts connections on the port. */
-  readonly examine = ({ id: taskId, nodeId }: Task, port: number): PortFinding | undefined => {
+  readonly examine = ({ id: taskId, nodeId, serviceName }: Task, port: number): PortFinding | 'unknown' => {
     const key = JSON.stringify([taskId, port]);
     const question = { taskId, ports: [port] };
     this.#note(key, async () => this.#findings.set(key, await this.#options.examinePort?.(nodeId, question)));
-    return this.#findings.get(key);
+    const finding = this.#findings.get(key);
+    if (finding !== 'silent') return finding ?? 'unknown';
+    this.#warn(nodeId, `it was not checked whether ${serviceName} listens on its new port there`, serviceName);
+    return 'unknown';
   };
+
+  /** Names the silent nodes without which the checks of this service have gone on. */
+  listWarnings(service: string): readonly string[] {
+    return [...this.#warnings].flatMap(([text, about]) => ((about ?? service) === service ? text : []));
+  }
+
+  #warn(nodeId: string, consequence: string, service?: string): void {
+    const hostname = getHostname(this.#options.store.view, nodeId);
+    this.#warnings.set(`node ${hostname} does not answer, so ${consequence}`, service);
+  }
+
+  async #askNode(nodeId: string, question: VolumeQuestion): Promise<NodeReply | 'silent' | undefined> {
+    const { store, clock, ask } = this.#options;
+    if (ask === undefined || clock === undefined) return ask?.(nodeId, question);
+    const limit = { nodeId, limitMs: answersLimitMs };
+    return askUntilAnswered({ view: store.view, clock }, limit, () => ask(nodeId, question));
+  }
 
   #note(key: string, ask: () => Promise<unknown>): void {
     if (this.#questions.size < questionsMax) this.#questions.set(key, ask);
@@ -76,13 +102,8 @@ export class Inquiry {
 
   /** Errors: `exhausted`. */
   async ask(): Promise<void> {
-    const { clock } = this.#options;
     this.#hasAsked = true;
-    const all = Promise.all(Array.from(this.#questions.values(), (ask) => ask()));
-    const late = new Error('late');
-    await (clock ? deadline(clock, answersLimitMs, all, () => late) : all).catch((error: unknown) => {
-      if (error !== late) throw error;
-    });
+    await Promise.all(Array.from(this.#questions.values(), (ask) => ask()));
   }
 
   /**

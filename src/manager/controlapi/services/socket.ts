@@ -13,6 +13,6 @@ export function chooseSocket(inquiry: Inquiry, view: ClusterView, spec: ServiceS
     const managers = [...view.list('node')].filter(({ role }) => role === 'manager');
     const replies = managers.map(({ id }) => look(id, { kind: 'findFiles', path: dockerSocket }));
     // A manager that does not say may have the socket.
-    return replies.every((reply) => reply !== undefined && reply.error === undefined && reply.hasPath !== true);
+    return replies.every((reply) => reply !== 'unknown' && reply.error === undefined && reply.hasPath !== true);
   });
 }
