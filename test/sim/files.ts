@@ -33,6 +33,8 @@ const bootWaitMs = 10_000;
 /** A command that has had no effect after this long will have none. */
 const consentMs = 20_000;
 
+/** The label of a service whose volumes another judge watches. */
+export const ownJudgeLabel = 'has-own-judge';
 /** Where the operator's services have an anonymous volume. */
 export const anonymousFolder = '/kept';
 export const databaseFolder = '/var/lib/postgresql/data';
@@ -93,7 +95,8 @@ interface Use {
  * such as a kept one, reaches its node with an empty list of options.
  */
 export function mountsOf({ spec, slot, serviceLabels }: Pick<AssignedTask, 'spec' | 'slot' | 'serviceLabels'>) {
-  if ('tscluster.failover-delay' in serviceLabels || writesTokens(serviceLabels)) return [];
+  if ('tscluster.failover-delay' in serviceLabels || ownJudgeLabel in serviceLabels || writesTokens(serviceLabels))
+    return [];
   return (spec.ContainerSpec.Mounts ?? [])
     .filter(
       ({ Type, Source, VolumeOptions }) =>

@@ -8,7 +8,7 @@ import { parseArgs } from 'node:util';
 import { installedPath } from '../../src/lib/installation.ts';
 import { realClock } from '../../src/lib/real.ts';
 import { drawNewSeeds, parseSeeds } from './seed-range.ts';
-import { optionsOf, play, type Result } from './seeds.ts';
+import { optionsOf, playRemovals, play as playWorld, type Result } from './seeds.ts';
 
 /** Node.js keeps signals of `AbortSignal.any` that have a listener, and with them each world. */
 const seedsPerProcess = 100;
@@ -20,6 +20,7 @@ const usage = `Usage: npm run sim -- [OPTIONS]
   --new N       play the first N of the 1,000 new seeds of the version in package.json
   --operator    play only the seeds that have an operator
   --data        let only the operator who changes mounts act, on a small cluster without faults
+  --removals    only remove volumes, while nodes fall silent and leaders change
   --jobs N      use this many processes (default one for each core)
   --trace       print what happens
   --strict      fail on poor advice after a recovery, as CI does, instead of counting it
@@ -36,9 +37,11 @@ const { values } = parseArgs({
     strict: { type: 'boolean', default: false },
     overlaps: { type: 'boolean', default: false },
     data: { type: 'boolean', default: false },
+    removals: { type: 'boolean', default: false },
     operator: { type: 'boolean', default: false },
   },
 });
+const play = values.removals ? playRemovals : playWorld;
 const print = (line: string) => void process.stdout.write(`${line}\n`);
 const options = { isStrict: values.strict, isDataOnly: values.data, ...(values.trace && { onTrace: print }) };
 
@@ -52,7 +55,9 @@ function chooseRange(): string {
   if (named !== undefined) throw new Error('--new chooses the seeds itself: leave out --seed and --seeds');
   const { version } = JSON.parse(readFileSync(installedPath('package.json'), 'utf8'));
   const range = drawNewSeeds(version, values.new);
-  print(`the new seeds of ${version}: npm run sim -- ${values.data ? '--data ' : ''}--seeds ${range}`);
+  print(
+    `the new seeds of ${version}: npm run sim -- ${values.data ? '--data ' : values.removals ? '--removals ' : ''}--seeds ${range}`,
+  );
   return range;
 }
 

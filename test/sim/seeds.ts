@@ -1,5 +1,6 @@
 /** What a seed stands for, and how it is played. */
 import { makeSmallWorld, playAlone } from './operator/data/alone.ts';
+import { makeRemovalWorld, Removals } from './removals.ts';
 import { type PoorAdvice, SimulationFailure } from './violations.ts';
 import { World, type WorldOptions } from './world.ts';
 
@@ -48,6 +49,14 @@ export async function play(seed: number, given: PlayOptions = {}): Promise<Resul
   const failure = error && `seed ${seed} failed [${error.kind}] ${error.message}\n  replay: ${replay}`;
   const overlaps = [...(world.operator?.overlaps.seen ?? [])].map((pair) => pair.join(' and '));
   return { failure, kind: error?.kind, poorAdvice, overlaps, hasHiddenFiles: world.tokens.hasHiddenFiles };
+}
+
+/** Plays a seed of `removals.ts`. */
+export async function playRemovals(seed: number, options: WorldOptions = {}): Promise<Result> {
+  const error = await new Removals(makeRemovalWorld(seed, options), seed).play().then(() => undefined, toFailure);
+  const replay = `npm run sim -- --seed ${seed} --removals --trace`;
+  const failure = error && `seed ${seed} failed [${error.kind}] ${error.message}\n  replay: ${replay}`;
+  return { failure, kind: error?.kind, poorAdvice: [], overlaps: [] };
 }
 
 function toFailure(error: unknown): SimulationFailure {

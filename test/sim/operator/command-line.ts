@@ -18,7 +18,6 @@ import type { Answer } from './terminal.ts';
 type Process = NonNullable<ManagerHost['process']>;
 
 const address = { kind: 'unix', path: '/simulated.sock' } as const;
-const patienceMs = 20_000;
 /** Longer timers are the limits of answers, and no wait of the command. */
 const pauseMaxMs = 10_000;
 /** A request reaches its handler, and an answer that needs no time returns, within so many turns. */
@@ -41,6 +40,8 @@ class CallingTransport extends Transport {
 }
 
 export class CommandLine {
+  /** How long a request may stay unanswered. */
+  patienceMs = 20_000;
   readonly #world: World;
   readonly #apis = new WeakMap<Process, FastifyInstance>();
   /** What the command gets to know after this step. */
@@ -109,7 +110,7 @@ export class CommandLine {
     );
     const request = { method, path, query: Object.fromEntries(query), headers: call.headers, payload: call.body };
     const response = await new Promise((resolve) => {
-      const [end, cancel] = this.#wait(resolve, patienceMs, true);
+      const [end, cancel] = this.#wait(resolve, this.patienceMs, true);
       const api = this.#apis.get(process);
       this.#requests.push(() => process.clock.enter(() => void api.inject(request).then(end).finally(cancel)));
     });
