@@ -2,6 +2,7 @@
  * Compiles only while the converters give every field that clients read. Return types would not do:
  * they let a renamed optional field pass, and refuse the fields that only Docker's clients read.
  */
+import type { ApiRecovery } from '../model/messages/api-recovery.ts';
 import type * as api from '../model/messages/api-types.ts';
 import type { convertConfig } from './configs/convert.ts';
 import type { inspectedContainer, listedContainer } from './containers/convert.ts';
@@ -48,5 +49,5 @@ export type Conformance = [
   None<Lacks<typeof convertCluster, api.ApiCluster>>,
   None<Lacks<typeof convertInfo, api.ApiInfo>>,
   None<Lacks<typeof convertVersion, api.ApiVersion>>,
-  None<Lacks<typeof convertReport, api.ApiRecovery>>,
+  None<Lacks<typeof convertReport, ApiRecovery>>,
 ];

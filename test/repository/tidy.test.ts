@@ -49,8 +49,7 @@ test('time and chance come through ports', () => {
 
 test('the daemon leaves no walk of a tree to Node.js, which would fill the thread pool that Raft needs', () => {
   const otherProcesses = /^src\/(cli|client|dev|node\/copy)\/|verify-backup\.ts$/;
-  // A manager that has stopped removes its own log.
-  const judged = sources.filter((name) => !otherProcesses.test(name) && name !== 'src/node/member/manager-role.ts');
+  const judged = sources.filter((name) => !otherProcesses.test(name));
   const walk = /\brecursive: (?!false)|\b(cp|glob)(Sync)?\(/;
   const found = offenders(judged, walk).filter((line) => !/\bmkdir(Sync)?\(/.test(line));
   expect(found, 'use removeTree, or a program').toEqual([]);

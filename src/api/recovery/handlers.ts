@@ -8,7 +8,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { defined, nonEmpty } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
 import { otherBackupsPage } from '../../model/backups/settings.ts';
-import type { ApiRestoredInPlace, ApiRestorePreview } from '../../model/messages/api-types.ts';
+import type { ApiRestoredInPlace, ApiRestorePreview } from '../../model/messages/api-recovery.ts';
 import type { AddressRequest } from '../../model/messages/control.ts';
 import type { RecoveryReport, RestoreFile, RestorePreview } from '../../model/messages/recovery.ts';
 import { time } from '../common.ts';
@@ -83,7 +83,7 @@ function addressesOf(request: FastifyRequest): AddressRequest {
   return { listenAddr, advertiseAddr, dataPathAddr: param(request, 'dataPathAddr') };
 }
 
-/** Reads a backup and its secret. That comes in a header, because query strings are often logged. */
+/** Reads a backup and its secret, which is in a header because query strings are often logged. */
 function readFile({ body: file, headers }: FastifyRequest): RestoreFile {
   if (!Buffer.isBuffer(file)) throw invalid('the backup is missing');
   const secret = headers['x-backup-secret'];

@@ -47,6 +47,6 @@ export interface RestoredInPlace extends RestorePreview {
   readonly nodeId: string;
   /** The folder with the node's earlier store and identity. */
   readonly setAside: string;
-  /** The backup file of the earlier state, if this node could read it and may have been the last. */
+  /** A backup file of the earlier state, if this node could read what may be the last copy. */
   readonly backup: string | undefined;
 }

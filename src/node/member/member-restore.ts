@@ -1,4 +1,4 @@
-/** Checks and prepares a restore on a member, which keeps its id, its volumes and its containers. */
+/** Checks and prepares a restore on a member, which keeps its id, volumes and containers. */
 import { defined } from '../../lib/defined.ts';
 import { refused } from '../../lib/errors.ts';
 import type { MemoryStore } from '../../manager/store/store.ts';

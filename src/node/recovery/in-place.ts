@@ -140,7 +140,7 @@ function adoptTask(
   else tx.update('task', adopted);
 }
 
-/** Hides the backup's tasks from the limit of replicas on a node, which the present ones have met. */
+/** Hides the backup's tasks from the limit of replicas per node, which today's have met. */
 function withoutTasks(view: ClusterView): Pick<ClusterView, 'get' | 'tasksOfNode'> {
   return { get: (table, id) => view.get(table, id), tasksOfNode: () => [] };
 }

@@ -3,11 +3,12 @@
  * restore has prepared, and those that were set aside.
  */
 import { existsSync, readdirSync } from 'node:fs';
-import { rename, rm } from 'node:fs/promises';
+import { rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { makeFolderDurably, syncFolder } from '../../lib/atomic-file.ts';
 import { IdentityStore } from '../../pki/identity-store.ts';
 import type { StoredIdentity, UnlockKey } from '../../pki/stored-identity.ts';
+import { removeTree } from '../../worker/system/files.ts';
 
 /** Returns the folder with the manager's log and snapshots. */
 export function raftPath(dataDir: string): string {
@@ -25,9 +26,9 @@ export function hasLog(dataDir: string): boolean {
  */
 export async function removeRaftFiles(dataDir: string): Promise<void> {
   const gone = `${raftPath(dataDir)}.gone`;
-  await rm(gone, { recursive: true, force: true });
+  await removeTree(gone);
   await moveRaftFiles(dataDir, gone);
-  await rm(gone, { recursive: true, force: true });
+  await removeTree(gone);
 }
 
 async function moveRaftFiles(dataDir: string, target: string): Promise<void> {
@@ -67,7 +68,7 @@ export async function sealSetAside(dataDir: string, unlock: UnlockKey): Promise<
 
 /** Deletes all that was set aside. It has the root's key, which only a manager may keep. */
 export function removeSetAside(dataDir: string): Promise<void> {
-  return rm(join(dataDir, 'set-aside'), { recursive: true, force: true });
+  return removeTree(join(dataDir, 'set-aside'));
 }
 
 /**
@@ -95,7 +96,7 @@ export async function completeRestore(dataDir: string, recoveredAt: number): Pro
 }
 
 function dropPreparedRestore(dataDir: string): Promise<void> {
-  return rm(join(dataDir, 'restoring'), { recursive: true, force: true });
+  return removeTree(join(dataDir, 'restoring'));
 }
 
 function preparedPath(dataDir: string, recoveredAt: number): string {
