@@ -4,7 +4,7 @@ import { ownJudgeLabel } from './files.ts';
 import { Scene } from './scene.ts';
 import { playRemovals } from './seeds.ts';
 
-test.each([1, 2, 3, 4])(
+test.each([5, 20, 25, 2114])(
   'a removal takes only what it is asked to, and fails if any of it stays (seed %i)',
   async (seed) => {
     expect((await playRemovals(seed)).failure).toBeUndefined();
