@@ -82,8 +82,8 @@ function listPrefixes(spec: ServiceSpec): readonly string[] {
 }
 
 /**
- * Lists the copies on silent nodes that may have the stack's label. A node of 0.10.0 has reported no
- * stack, so there the names of the volume and of its users have to do.
+ * Lists the copies on silent nodes that may have the stack's label. A node of 0.10.0 has reported
+ * no stack, so there the names of the volume and of its users have to do.
  */
 function listSilentCopies({ Name, Labels, Scope, Status }: ApiVolume, stack: string): readonly ApiVolumeOnNode[] {
   if (Scope === 'global' || Object.keys(Labels ?? {}).length > 0) return [];
@@ -94,7 +94,7 @@ function listSilentCopies({ Name, Labels, Scope, Status }: ApiVolume, stack: str
   });
 }
 
-/** Lists the local volumes that the task creates for its stack, unless its node has them already. */
+/** Lists the local volumes that the task creates for its stack if its node lacks them. */
 function listDeclaredVolumes({ task, node }: UnendedTask, services: readonly ApiService[]): StackVolumes['unreached'] {
   const service = services.find(({ ID }) => ID === task.ServiceID);
   if (service === undefined || node === undefined) return [];
