@@ -140,11 +140,10 @@ export class LeaderLink {
     // The leader has said itself what took too long, such as its disk or a node.
     if (isKind(cause, 'deadline') && !isLost(cause)) return cause;
     const reason = consensus.health.problem() || this.explainNoLeader();
-    const hasLeader = consensus.leader() !== undefined;
-    if (lost === undefined || (rule === 'read' && !hasLeader))
-      return new ClusterError('unavailable', reason, { cause });
+    const isWell = consensus.leader() !== undefined && consensus.health.problem() === '';
+    if (lost === undefined || (rule === 'read' && !isWell)) return new ClusterError('unavailable', reason, { cause });
     const text = explainLostLeader(lost, rule);
-    return outcomeUnknown(hasLeader ? text : `${reason}\n${text}`, cause);
+    return outcomeUnknown(isWell ? text : `${reason}\n${text}`, cause);
   }
 
   /**
