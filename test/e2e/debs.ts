@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { type Bundle, bundles } from '../../scripts/package/bundle.ts';
+import { bundles } from '../../scripts/package/bundle.ts';
 import { writeDeb } from '../../scripts/package/formats.ts';
 import { fetchRuntime } from '../../scripts/package/runtime.ts';
 import { must, projectDir } from './hosts.ts';
@@ -54,17 +54,17 @@ export async function findReleaseFolder(commit: string): Promise<string> {
 }
 
 /**
- * Writes a folder for `install --package` in which this tree calls itself `version`. `edit` changes
- * the code of each bundle.
+ * Writes a folder for `install --package` in which this tree calls itself `version`. `edit` gets the
+ * folder of the installed program.
  */
-export async function writeTreeFolder(folder: string, version: string, edit = (code: string) => code): Promise<string> {
+export async function writeTreeFolder(folder: string, version: string, edit?: (lib: string) => void): Promise<string> {
   const root = join(folder, 'root');
   mkdirSync(folder, { recursive: true });
-  const edited = (await bundles()).map((bundle): Bundle => ({ ...bundle, code: edit(bundle.code) }));
-  const content = { bundles: edited, runtime: fetchRuntime(arch), epochS: Math.floor(Date.now() / 1000) };
+  const content = { bundles: await bundles(), runtime: fetchRuntime(arch), epochS: Math.floor(Date.now() / 1000) };
   const built = await writeDeb(content, { folder, fast: true });
   await must('dpkg-deb', ['--raw-extract', built, root]);
   rmSync(built);
+  edit?.(join(root, 'usr/lib/tscluster'));
   replaceIn(join(root, 'DEBIAN/control'), /^Version: .*/m, `Version: ${version}`);
   replaceIn(join(root, 'usr/lib/tscluster/package.json'), /"version":"[^"]*"/, `"version":"${version}"`);
   await must('dpkg-deb', ['-Znone', '--build', root, getDebPath(folder, version)]);

@@ -5,14 +5,22 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { sealRelease } from '../../scripts/package/release.ts';
 import { writeFiles } from '../../scripts/package/tree.ts';
 import { version } from '../../src/lib/installation.ts';
+import { isAll } from '../support/tier.ts';
 import { beCalm, containerMap, nodeTable } from './cluster.ts';
 import { type Host, Hosts, type Result } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
-import { commitOf, getVersion, hasPreviousCommit, lastRelease, previousProgram } from './previous-version.ts';
+import {
+  commitOf,
+  connectPrevious,
+  getVersion,
+  hasPreviousCommit,
+  lastRelease,
+  previousProgram,
+} from './previous-version.ts';
 import { groupId, lacksSshd, SshHosts } from './ssh-hosts.ts';
 
 const isSkipped = lacksSshd || ![commitOf['0.9.0'], lastRelease].every(hasPreviousCommit);
-const [previousVersion, tooOldVersion] = [lastRelease, commitOf['0.9.0']].map(getVersion);
+const previousVersion = getVersion(lastRelease);
 let hosts: Hosts;
 let ssh: SshHosts;
 let n1: Host, n2: Host, n3: Host, n4: Host, n5: Host, n6: Host;
@@ -238,26 +246,33 @@ describe.skipIf(isSkipped)('ssh:// to a daemon of the last release', () => {
   });
 });
 
-describe.skipIf(isSkipped)('install on a cluster of 0.9.0', () => {
-  test('stops the daemon before it installs, and a second run goes on from there', async () => {
-    await startOld(n6, await previousProgram(commitOf['0.9.0']));
-    writeFiles(n6.dir, { installed: tooOldVersion });
-    await n6.ok(['init', '--data-path', 'plain']);
-    await expect.poll(() => nodeTable(n6)).toMatchObject([{ status: 'Ready' }]);
-    const line = `mkdir -p older; cd older; ${install('../new', n6)}`;
-    ssh.restart = () => Promise.reject(new Error('Failed to start'));
-    await expectFailure(line, /failover pause.*section 0\.10\.0.*n6: stopping.*Error: n6: .*Failed to start/s);
-    expect(n6.alive).toBe(false);
-    ssh.restart = restart;
-    const result = await ssh.run(line);
-    expectDone(result);
-    const backups = readdirSync(join(hosts.dir, 'older'));
-    expect(backups).toHaveLength(1);
-    expect(result.stderr).toContain(`Its backup file is ${join(hosts.dir, 'older', backups[0])}.`);
-    expect(await n6.ok(['node', 'ls', '--format', '{{.Hostname}} {{.EngineVersion}}'])).toBe(`n6 ${version}\n`);
-    await n6.stop();
-  });
-});
+// 3f7fa91 is the first release with a package.
+describe.skipIf(isSkipped).each(isAll ? ['3f7fa91', '0.4.0', '0.9.0'] : ['0.9.0'])(
+  'install on a cluster of %s',
+  (name) => {
+    test('stops the daemon before it installs, and a second run goes on from there', async () => {
+      const program = await previousProgram(commitOf[name]);
+      await startOld(n6, program);
+      writeFiles(n6.dir, { installed: getVersion(commitOf[name]) });
+      await connectPrevious(program, n6).ok(['init', ...(name === '3f7fa91' ? [] : ['--data-path', 'plain'])]);
+      await expect.poll(() => nodeTable(n6)).toMatchObject([{ status: 'Ready' }]);
+      const line = `mkdir -p ${name}; cd ${name}; ${install('../new', n6)}`;
+      ssh.restart = () => Promise.reject(new Error('Failed to start'));
+      await expectFailure(line, /failover pause.*sections? .*0\.10\.0.*n6: stopping.*Error: n6: .*Failed to start/s);
+      expect(n6.alive).toBe(false);
+      ssh.restart = restart;
+      const result = await ssh.run(line);
+      expectDone(result);
+      const backups = readdirSync(join(hosts.dir, name));
+      expect(backups).toHaveLength(1);
+      expect(result.stderr).toContain(`Its backup file is ${join(hosts.dir, name, backups[0])}.`);
+      expect(await n6.ok(['node', 'ls', '--format', '{{.Hostname}} {{.EngineVersion}}'])).toBe(`n6 ${version}\n`);
+      await n6.ok(['leave', '--force']);
+      await n6.stop();
+      rmSync(join(n6.dir, 'data'), { recursive: true });
+    });
+  },
+);
 
 describe.skipIf(isSkipped)('install on a cluster of the last release with autolock', () => {
   let key: string;

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { type FlagGroups, groupFlags } from '../flag-groups.ts';
 
 const groups: FlagGroups = [
-  ['Usual options', /^--(advertise-addr|data-path|dry-run|package|role|token)$/],
+  ['Usual options', /^--(advertise-addr|data-path|dry-run|package|restore|role|token)$/],
   ['Addresses and ports', /^--(data-path-|default-addr-pool|gateway-pool|ingress-pool|listen-addr|take-data-path)/],
   ['Cluster', /^--(autolock|cert-expiry|dispatcher|external-ca|force-new|max-snapshots|snapshot-|task-history)/],
   ['Remote access and metrics', /^--(api-|metrics-)/],

@@ -24,12 +24,14 @@ import { Host } from './host.ts';
 import { patiently } from './patience.ts';
 import { type Goal, listUnmetFlags, nextShellAdvice, type Role } from './plan.ts';
 import { readRelease } from './release.ts';
+import { goBack } from './restore.ts';
 import { Rollout } from './rollout.ts';
 import { upgradeMembers } from './upgrade.ts';
 
 interface Options extends NetworkFlags {
   readonly package: string;
   readonly dryRun?: true;
+  readonly restore?: string;
   readonly role?: Role;
   readonly dataPath?: DataPathMode;
   readonly advertiseAddr?: readonly string[];
@@ -50,6 +52,7 @@ export function define(command: Command, ctx: Context): void {
     .addOption(dataPathOption(' (only for a new cluster; default: encrypted)'))
     .option('--dry-run', 'Check the hosts and the upgrade, print its steps, and install nothing')
     .requiredOption('--package <dir>', 'Folder of a release, as "npm run package" writes it')
+    .option('--restore <file>', 'Go back to the earlier release of --package, and to this backup file')
     .addOption(new Option('--role <role>', roleHelp).choices(['manager', 'worker']))
     .addHelpText(
       'after',
@@ -68,10 +71,12 @@ open it, and prints the steps of the changelog that concern this cluster.`,
       const logins = new SerialQueue();
       const hosts = urls.map((url) => new Host(sshAddress(ctx, url), logins));
       const release = await readRelease(resolve(ctx.cwd, options.package));
-      const { role, dataPath, advertiseAddr: advertise = [] } = options;
-      const goal = { release, role, dataPath, advertise, network: options, isDryRun: options.dryRun === true };
+      const { role, dataPath, restore, advertiseAddr: advertise = [] } = options;
+      const goal = { release, role, dataPath, advertise, restore, network: options, isDryRun: options.dryRun === true };
       try {
-        const found = await upgradeMembers(ctx, hosts, { goal, given: await givenManager(ctx, command, hosts) });
+        const found = await (restore === undefined
+          ? upgradeMembers(ctx, hosts, { goal, given: await givenManager(ctx, command, hosts) })
+          : goBack(ctx, hosts, goal, restore));
         if (found === undefined) return;
         const manager = await new Rollout(ctx, goal, found).run();
         await patiently(ctx.clock, () => listOthers(ctx, manager, hosts));

@@ -76,6 +76,12 @@ export class Installer {
     await (isStaged ? host.installStaged(this.#getPackage(target)) : host.install(this.#getPackage(target)));
   }
 
+  /** Gives a member the release with one restart of its daemon. */
+  async replace(target: Target, unlockKey?: string): Promise<void> {
+    await this.install(target);
+    await this.awaitDaemon(target, unlockKey);
+  }
+
   /**
    * Waits until the host's daemon runs the new version, and restarts the daemon if needed. The
    * package's own restart does not report a failure, and a host's policy may forbid that restart.

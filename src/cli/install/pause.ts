@@ -4,7 +4,7 @@
  */
 import type { ApiNode } from '../../client/index.ts';
 import { isTooOld } from '../../model/oldest-peer.ts';
-import { isCurrent, isMember, type Seen, versionOf } from './plan.ts';
+import { isCurrent, isMember, isNewer, type Seen, versionOf } from './plan.ts';
 import type { Release } from './release.ts';
 import type { Pause } from './scripts.ts';
 
@@ -21,8 +21,27 @@ export function hasManager({ facts, info }: Seen): boolean {
 }
 
 /** Whether a member among these hosts cannot share a cluster with the release. */
-export function needsPause(hosts: readonly Seen[]): boolean {
+function needsPause(hosts: readonly Seen[]): boolean {
   return hosts.some((host) => isMember(host) && isTooOld(versionOf(host)));
+}
+
+/**
+ * Whether all managers among these hosts need the release. Otherwise one that has it may lead, and
+ * would replace the tasks of a node that is stopped while apt works.
+ */
+export function restartsAllManagers(hosts: readonly Seen[], release: Release): boolean {
+  const managers = hosts.filter(hasManager);
+  return managers.length > 0 && !managers.some((host) => isCurrent(host, release));
+}
+
+/**
+ * Lists the members whose daemons stop for an upgrade. Beside a leader that stays, those are only
+ * the ones that are too old, for which the leader waits longer.
+ */
+export function listStopping<T extends Seen>(members: readonly T[], release: Release): readonly T[] {
+  const tooOld = members.filter((host) => needsPause([host]));
+  if (tooOld.length === 0 || !restartsAllManagers(members, release)) return tooOld;
+  return members.filter((host) => !isCurrent(host, release));
 }
 
 /**
@@ -33,6 +52,7 @@ export function unnamedObstacles(
   hosts: readonly Seen[],
   nodes: readonly ApiNode[],
   release: Release,
+  isPaused = needsPause(hosts),
 ): readonly string[] {
   const named = hosts.map(getNodeId);
   const others = nodes
@@ -42,7 +62,7 @@ export function unnamedObstacles(
       version: Description.Engine?.EngineVersion ?? '',
     }))
     .filter(({ version }) => version !== release.version);
-  if (!needsPause(hosts) && !others.some(({ version }) => isTooOld(version))) return [];
+  if (!isPaused && !others.some(({ version }) => isTooOld(version))) return [];
   return others.map(
     ({ name, version }) =>
       `${name} has ${version || 'another version'}, and all nodes must get ${release.version} together: name its host too`,
@@ -84,4 +104,33 @@ export function missingObstacles(hosts: readonly Seen[], pause: Pause): readonly
     ...missing.map(([, name]) => `${name} is part of the run that broke off: name it too`),
     'If a host is lost, finish by hand on the others, the managers last: apt-get install /var/lib/tscluster-install/tscluster.deb; systemctl start tscluster',
   ];
+}
+
+/** The first release whose daemons wait at a state that is too new, and restore in place. */
+const firstRestoringRelease = '0.11.0';
+
+/** Says why `--restore` cannot go back to this release. */
+export function earlyReleaseObstacles({ version }: Release): readonly string[] {
+  if (!isNewer(firstRestoringRelease, version)) return [];
+  return [
+    `--restore needs a --package of ${firstRestoringRelease} or later, and this one is ${version}`,
+    `${firstRestoringRelease} goes back to 0.10.0 without a backup: run "apt-get install --allow-downgrades" with the old package on one node after the other`,
+  ];
+}
+
+/**
+ * Says why these hosts cannot go back to the release, and to a backup of the cluster `clusterId`.
+ */
+export function restoreObstacles(hosts: readonly Seen[], clusterId: string, release: Release): readonly string[] {
+  const obstacles = hosts.flatMap((host) => {
+    const first = hosts.find((other) => getNodeId(other) === getNodeId(host));
+    const version = versionOf(host);
+    if (host.facts.node?.clusterId !== clusterId)
+      return `${host.name}: it is no node of the backup's cluster: leave it out, or give another file`;
+    if (first !== host) return `${host.name}: it is the same node as ${first?.name}: name it once`;
+    if (version !== '' && isNewer(release.version, version))
+      return `${host.name}: it has ${version}, which is older than ${release.version}: upgrade without --restore`;
+    return [];
+  });
+  return hosts.some(hasManager) ? obstacles : [...obstacles, 'no named host is a manager: name all nodes'];
 }

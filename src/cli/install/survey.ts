@@ -31,7 +31,7 @@ export interface Survey {
 /**
  * How long to wait for a leader: enough for a manager that an interrupted run has just restarted.
  */
-const electionLimitMs = 15_000;
+export const electionLimitMs = 15_000;
 
 export interface SurveyOptions {
   readonly goal: Goal;
@@ -64,12 +64,18 @@ export async function survey(ctx: Context, found: readonly Target[], { goal, giv
   refuse([...clusterObstacles(targets, nodes), ...vxlanObstacles(targets, goal, Swarm.Cluster)]);
   refuse(unnamedObstacles(targets, nodes, goal.release));
   const restartsManager = managers.some((one) => !isCurrent(one, goal.release));
-  const unlockKey = restartsManager ? await patiently(ctx.clock, () => manager.swarm.unlockKey()) : '';
-  // Make sure that the user has the key: if this run breaks off, only the user's own copy unlocks a
-  // restarted manager.
+  return { targets, manager, unlockKey: restartsManager ? await checkUnlockKey(ctx, manager, entered) : '' };
+}
+
+/**
+ * Returns the cluster's unlock key, which is empty without autolock. It makes sure that the user
+ * has the key: if this run breaks off, only the user's own copy unlocks a restarted manager.
+ */
+export async function checkUnlockKey(ctx: Context, manager: Client, entered: string | undefined): Promise<string> {
+  const unlockKey = await patiently(ctx.clock, () => manager.swarm.unlockKey());
   if (unlockKey !== '' && (entered ?? (await askForKey(ctx))) !== unlockKey)
     throw refusal(['that is not the unlock key: "tscluster unlock-key" shows it']);
-  return { targets, manager, unlockKey };
+  return unlockKey;
 }
 
 /**
@@ -129,16 +135,17 @@ async function askForKey(ctx: Context): Promise<string> {
 
 /**
  * Unlocks the locked managers, which cannot say which cluster they are in. An interrupted run may
- * have left them locked. `entered` is the key, if it was asked for.
+ * have left them locked. It asks for the key unless that is `known`, and returns it as `entered`.
  */
-async function unlockAll(
+export async function unlockAll(
   ctx: Context,
   found: readonly Target[],
+  known?: string,
 ): Promise<{ readonly targets: readonly Target[]; readonly entered?: string }> {
   const locked = found.filter(isLocked);
   if (locked.length === 0) return { targets: found };
   try {
-    const entered = await askForKey(ctx);
+    const entered = known ?? (await askForKey(ctx));
     const unlock = async (target: Target): Promise<Target> => {
       ctx.stderr.write(`${target.name}: unlocking\n`);
       await target.host.client.swarm.unlock(entered);

@@ -114,6 +114,14 @@ test('from an older release, each node must be named unless it is down', async (
   expect(cluster.output).not.toMatch(/pause|opening the backup/);
 });
 
+test('beside managers that have the release, only a node that is too old is stopped', async () => {
+  const cluster = new FakeCluster(next, ['m1', 'w1', 'w2']);
+  Object.assign(cluster.host('w1'), { installed: oldestPeer, running: oldestPeer });
+  Object.assign(cluster.host('w2'), { installed: old, running: old });
+  expect(await cluster.install(next)).toBe('');
+  expect(cluster.changes.join()).toBe('stage w2,stop w2,install w2,start w2,clean w2,install w1');
+});
+
 test('from the last release, a node may be left out', async () => {
   expect(await new FakeCluster(oldestPeer).install(next, { names: ['m1'] })).toBe('');
 });

@@ -8,7 +8,7 @@ import { naturally } from '../output/text.ts';
 import type { Host } from './host.ts';
 import { Installer } from './installer.ts';
 import { patiently, steadyNodes } from './patience.ts';
-import { hasManager, listUnfinished, needsPause } from './pause.ts';
+import { hasManager, listStopping, listUnfinished } from './pause.ts';
 import { type Goal, isCurrent, isMember, upgradeRank, versionOf } from './plan.ts';
 import { describePause, restartTogether, resumePause } from './restart.ts';
 import { examineHosts, type Survey, type SurveyOptions, survey, type Target } from './survey.ts';
@@ -57,36 +57,38 @@ class Upgrade {
     // stops the next run too.
     for (const target of members)
       if (!waiting.includes(target)) await installer.on(target, () => installer.awaitNode(target, manager));
-    const file = waiting.length === 0 ? '' : await this.#check(waiting, manager);
+    const stopping = listStopping(members, this.#goal.release);
+    const file = waiting.length === 0 ? '' : await this.#check(waiting, manager, stopping.some(hasManager));
     if (this.#goal.isDryRun) return;
     await installer.endPause(members.filter(({ facts }) => facts.pause !== undefined));
-    if (!needsPause(waiting)) return this.#upgradeInTurn(waiting, manager, unlockKey);
-    await restartTogether(installer, waiting, describePause(waiting, resolve(this.#ctx.cwd, file)));
-    await installer.onAll(waiting, (target) => installer.awaitDaemon(target, unlockKey));
-    for (const target of waiting) await installer.on(target, () => installer.awaitNode(target, manager));
-    await installer.endPause(waiting);
+    await restartTogether(installer, stopping, describePause(stopping, resolve(this.#ctx.cwd, file)));
+    await installer.onAll(stopping, (target) => installer.awaitDaemon(target, unlockKey));
+    for (const target of stopping) await installer.on(target, () => installer.awaitNode(target, manager));
+    await installer.endPause(stopping);
+    const others = waiting.filter((target) => !stopping.includes(target));
+    await this.#upgradeInTurn(others, manager, unlockKey);
   }
 
   /**
    * Writes a backup file, has the new program open it, and prints the steps that concern this
    * cluster. Returns the name of the file.
    */
-  async #check(waiting: readonly Target[], manager: Client): Promise<string> {
+  async #check(waiting: readonly Target[], manager: Client, isPaused: boolean): Promise<string> {
     const file = await this.#installer.saveState(manager, 'before-upgrade');
     const { JoinTokens } = await patiently(this.#ctx.clock, () => manager.swarm.inspect());
     await this.#installer.verify(waiting, file, JoinTokens?.Manager ?? '');
-    await this.#showSteps(waiting, manager);
+    await this.#showSteps(waiting, manager, isPaused);
     return file;
   }
 
-  async #showSteps(waiting: readonly Target[], manager: Client): Promise<void> {
+  async #showSteps(waiting: readonly Target[], manager: Client, isPaused: boolean): Promise<void> {
     const ctx = this.#ctx;
     const services = await patiently(ctx.clock, () => manager.services.list());
     const steps = listSteps({
       from: waiting.map(versionOf).sort(naturally)[0] ?? '',
       to: this.#goal.release.version,
       client: clientVersion,
-      isPaused: needsPause(waiting) && waiting.some(hasManager),
+      isPaused,
       specs: services.map(({ Spec }) => Spec),
     });
     if (steps.length === 0) return void ctx.stderr.write('No step of the changelog concerns this cluster.\n');
@@ -102,8 +104,7 @@ class Upgrade {
       const nodes = await patiently(this.#ctx.clock, () => steadyNodes(manager));
       const [target] = waiting.sort((a, b) => upgradeRank(a, nodes) - upgradeRank(b, nodes)).splice(0, 1) as [Target];
       await installer.on(target, async () => {
-        await installer.install(target);
-        await installer.awaitDaemon(target, unlockKey);
+        await installer.replace(target, unlockKey);
         await installer.awaitNode(target, manager);
       });
     }

@@ -1,4 +1,4 @@
-/** `install` upgrades three Debian servers under load, with real packages, apt, systemd and sshd. */
+/** `install` upgrades three Debian servers under load, and takes them back, with real packages, apt, systemd and sshd. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -8,12 +8,15 @@ import { DebianHosts } from '../debian-hosts.ts';
 import { findReleaseFolder, getDebPath, writeTreeFolder } from '../debs.ts';
 import { Hosts, type Result, until } from '../hosts.ts';
 import { serveLocalImages, serveWhoami } from '../images.ts';
+import { laterLabel, makeLater } from '../later-version.ts';
 import { commitOf, getVersion, lastRelease } from '../previous-version.ts';
 import { askRoute, underLoad } from '../route-load.ts';
 
 const lastVersion = getVersion(lastRelease);
-/** This tree, as the release that follows the last one. */
-const treeVersion = `0.${Number(lastVersion.split('.')[1]) + 1}.0`;
+/** This tree, as the release that follows the last one, and as the two after that. */
+const [treeVersion, laterVersion, latestVersion] = [1, 2, 3].map(
+  (step) => `0.${Number(lastVersion.split('.')[1]) + step}.0`,
+);
 
 const writer = `until psql -c "create table rows (n int)"; do sleep 1; done
   while n=$$((n + 1)); do psql -qc "insert into rows values ($$n)" && echo $$n || echo failed; sleep 0.5; done >/answers`;
@@ -163,7 +166,9 @@ test.for([
     const describeHosts = () => Promise.all([shop.listDaemons(), shop.onAll(listTraces)]);
     const before = await describeHosts();
     const { code, stderr } = await shop.install(`${flags} --dry-run`);
-    expect(stderr).toMatch(isPaused ? /changes and failover pause.*sections 0\.9\.0 to 0\.10\.0/s : /No step/);
+    expect(stderr).toMatch(
+      isPaused ? /changes and failover pause.*sections 0\.9\.0 to 0\.10\.0/s : /^(?!.*pause).*n3: would get/s,
+    );
     expect(code).toBe(0);
     expect(await describeHosts()).toEqual(before);
   }
@@ -198,4 +203,32 @@ test.for([
     await shop.expectNodes(lastVersion);
   });
   await shop.deploy(3);
+});
+
+test('a later release that has stored an unknown kind goes back by --restore', async () => {
+  const shop = await new Shop().open();
+  const later = await writeTreeFolder(join(shop.hosts.dir, 'later'), laterVersion, makeLater);
+  const unfit = await writeTreeFolder(join(shop.hosts.dir, 'unfit'), latestVersion);
+  const listNodes = () => shop.ok(`node ls --format '{{.ID}} {{.Hostname}}'`);
+  const listServices = () => shop.ok(`service ls --format '{{.Name}}'`);
+  const before = await Promise.all([listNodes(), listServices()]);
+
+  await shop.expectUnharmed(async () => {
+    expectDone(await shop.install(`--package ${later}`));
+    const [file] = shop.listBackups();
+    await shop.ok(`service create -d --name extra --label ${laterLabel}=1 --replicas 0 busybox`);
+
+    // A package whose program cannot open this state restarts no daemon.
+    const daemons = await shop.listDaemons();
+    const refused = await shop.install(`--package ${unfit}`);
+    expect(refused.stderr).toMatch(/nothing was installed:\n.*could not open.*\n.*cannot read stored state/);
+    expect([refused.code, await shop.listDaemons()]).toEqual([1, daemons]);
+
+    const result = await shop.install(`--package ${shop.tree} --restore ${file}`);
+    expectDone(result);
+    expect(result.stderr).toMatch(/The cluster goes back to .*extra/s);
+    await shop.expectNodes(treeVersion);
+  });
+  expect(await Promise.all([listNodes(), listServices()])).toEqual(before);
+  await shop.deploy(2);
 });

@@ -1,12 +1,18 @@
 /** The hosts of a cluster as `install` meets them, in memory. For tests. */
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
 import { ClusterError, messageOf } from '../../../lib/errors.ts';
 import { isTooOld } from '../../../model/oldest-peer.ts';
+import { sealBackup } from '../../../pki/backup.ts';
+import { goBack } from '../restore.ts';
 import { parseFacts } from '../scripts.ts';
 import { upgradeMembers } from '../upgrade.ts';
+
+export const managerToken = `SWMTKN-1-${'a'.repeat(50)}-${'b'.repeat(25)}`;
+export const unlockKey = `SWMKEY-1-${'c'.repeat(43)}`;
 
 export class FakeCluster {
   readonly folder = mkdtempSync(join(tmpdir(), 'install-'));
@@ -19,6 +25,9 @@ export class FakeCluster {
   readonly faults = new Map<string, string>();
   output = '';
   backupCount = 0;
+  /** Only daemons of this version can read the managers' state. By default all can. */
+  readableBy: string | undefined;
+  isRestored = false;
   /** An old and a new daemon have run at the same time. */
   wasMixed = false;
   #callsLeft = Infinity;
@@ -37,6 +46,11 @@ export class FakeCluster {
 
   host(name: string): FakeHost {
     return this.hosts.find((host) => host.name === name);
+  }
+
+  async writeBackup(file: string, id = 'ours'): Promise<void> {
+    const cluster = { id, rootCa: { joinTokens: { manager: managerToken } }, unlockKey: this.unlockKey };
+    writeFileSync(join(this.folder, file), await buffer(sealBackup(cluster, [Buffer.from('state')], 0)));
   }
 
   listBackups(): readonly string[] {
@@ -75,10 +89,9 @@ export class FakeCluster {
     };
     const release = { version, packages: new Map([['amd64', { version }]]) };
     const hosts = names?.map((name: string) => this.host(name)) ?? this.hosts;
-    return upgradeMembers(ctx, hosts, { goal: { release, advertise: [], network: {}, ...goal } }).then(
-      () => '',
-      messageOf,
-    );
+    const whole = { release, advertise: [], network: {}, ...goal };
+    const run = goal.restore ? goBack(ctx, hosts, whole, goal.restore) : upgradeMembers(ctx, hosts, { goal: whole });
+    return run.then(() => '', messageOf);
   }
 }
 
@@ -106,7 +119,8 @@ class FakeHost {
   }
 
   get isServing(): boolean {
-    return this.running !== undefined && !this.isLocked;
+    const { readableBy = this.running } = this.#cluster;
+    return this.running !== undefined && !this.isLocked && (this.role === 'worker' || this.running === readableBy);
   }
 
   async readFacts() {
@@ -199,13 +213,14 @@ class FakeHost {
       };
     const ofLeader = (answer) =>
       ofDaemon((...args) => {
-        if (!cluster.hasLeader || this.isLocked) throw new ClusterError('unavailable', 'the managers have no leader');
+        if (!cluster.hasLeader || !this.isServing) throw new ClusterError('unavailable', 'the managers have no leader');
         return answer(...args);
       });
+    const preview = { CreatedAt: 'yesterday', Changes: ['service web goes back'], Stopped: ['db'] };
     const describeSwarm = () => ({
       NodeID: this.isLocked ? '' : this.name,
       LocalNodeState: this.isLocked ? 'locked' : 'active',
-      ControlAvailable: this.role === 'manager' && !this.isLocked,
+      ControlAvailable: this.role === 'manager' && this.isServing,
     });
     return {
       ping: ofDaemon(() => {}),
@@ -213,7 +228,14 @@ class FakeHost {
       nodes: { list: ofLeader(() => cluster.hosts.map((host) => host.#describeNode())) },
       services: { list: ofLeader(() => cluster.services.map((Spec) => ({ Spec }))) },
       swarm: {
-        inspect: ofLeader(() => ({ JoinTokens: { Manager: 'token' } })),
+        inspect: ofLeader(() => ({ JoinTokens: { Manager: managerToken }, Spec: { Labels: {} } })),
+        previewRestore: ofDaemon(() => ({ ...preview, IsRestored: cluster.isRestored && this.isServing })),
+        restoreInPlace: ofDaemon(() => {
+          if (cluster.hosts.some(({ running, isLocked }) => running === undefined || isLocked))
+            throw new Error('a node is away, and would lose its tasks');
+          Object.assign(cluster, { isRestored: true, readableBy: undefined }).changes.push(`restore ${this.name}`);
+          return { ...preview, SetAside: 'raft.old' };
+        }),
         unlockKey: ofLeader(() => cluster.unlockKey),
         unlock: ofDaemon((key: string) => {
           if (key !== cluster.unlockKey) throw new ClusterError('invalid', 'invalid unlock key');
