@@ -11,7 +11,7 @@ import type { ClusterView } from '../../model/view.ts';
 import { isDataMount } from '../../model/volumes/data.ts';
 import { findMountOver, isWithin } from '../../model/volumes/database-servers.ts';
 import type { RemovedService } from '../../model/volumes/removed.ts';
-import { importUser, isNamedVolume, type VolumeFacts } from '../../model/volumes/volume.ts';
+import { type CopyMark, importUser, isNamedVolume, type VolumeFacts } from '../../model/volumes/volume.ts';
 import { imaginedTask } from '../../tasks/hypothetical-task.ts';
 import { expandForService, isDefined } from '../../tasks/mounts.ts';
 import { hostnameOf } from '../../tasks/name.ts';
@@ -19,6 +19,7 @@ import { isGlobal } from '../../tasks/slot.ts';
 import { expandSource, findStoredHome, listRunningTasks } from '../binds.ts';
 import { getCopy, listCopies } from '../claims.ts';
 import { findDefinition, isRemote } from '../definitions.ts';
+import { listActiveMoves } from '../moves.ts';
 import { compileSource, type LeftPlace } from './left-data.ts';
 
 /** Returns a node's answer. Unknown: the node is silent, or has not been asked yet. */
@@ -159,9 +160,11 @@ function readContents({ view, look }: Sight, { Type }: Mount, { node, source }: 
   if (claim?.state === 'missing') return { hasFiles: false };
   const reply = look(node.id, { kind: 'listVolumes', withSizes: false, name: source, ...part });
   const volumes = reply === 'unknown' ? undefined : reply.volumes;
-  // No task can use a copy that a move or an import has marked.
-  if (volumes === undefined) return { hasFiles: reported?.mark === undefined ? undefined : false };
-  const facts = volumes.find(({ name, mark }) => name === source && mark === undefined);
+  // No task can use a marked copy. But during its move, an old one may have the only files.
+  const counts = (mark: CopyMark | undefined): boolean =>
+    mark === undefined || (mark.state === 'old' && listActiveMoves(view).some(({ id }) => id === mark.moveId));
+  if (volumes === undefined) return { hasFiles: counts(reported?.mark) ? undefined : false };
+  const facts = volumes.find(({ name, mark }) => name === source && counts(mark));
   return { hasFiles: facts !== undefined && facts.isEmpty !== true, ...defined({ facts }) };
 }
 
