@@ -2,11 +2,16 @@
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
 import { ClusterError, messageOf } from '../../../lib/errors.ts';
+import type { Cluster } from '../../../model/objects.ts';
 import { isTooOld } from '../../../model/oldest-peer.ts';
 import { sealBackup } from '../../../pki/backup.ts';
+import type { Context } from '../../context.ts';
+import type { Gate, Host } from '../host.ts';
+import type { Goal } from '../plan.ts';
 import { goBack } from '../restore.ts';
 import { parseFacts } from '../scripts.ts';
 import { upgradeMembers } from '../upgrade.ts';
@@ -14,12 +19,26 @@ import { upgradeMembers } from '../upgrade.ts';
 export const managerToken = `SWMTKN-1-${'a'.repeat(50)}-${'b'.repeat(25)}`;
 export const unlockKey = `SWMKEY-1-${'c'.repeat(43)}`;
 
+interface RunOptions extends Partial<Pick<Goal, 'isDryRun' | 'restore'>> {
+  readonly names?: readonly string[];
+  readonly calls?: number;
+  readonly answer?: string;
+  /** What the user enters for a key or a token. */
+  readonly line?: string;
+}
+
+interface FakePackage {
+  readonly version: string;
+}
+
+type Answer = (argument: string) => unknown;
+
 export class FakeCluster {
   readonly folder = mkdtempSync(join(tmpdir(), 'install-'));
   readonly hosts: FakeHost[];
   /** What has changed on the hosts, such as `stop m1`. */
   readonly changes: string[] = [];
-  services = [];
+  services: readonly object[] = [];
   unlockKey = '';
   /** The errors of calls, by names such as `verify m1`. */
   readonly faults = new Map<string, string>();
@@ -45,12 +64,14 @@ export class FakeCluster {
   }
 
   host(name: string): FakeHost {
-    return this.hosts.find((host) => host.name === name);
+    const found = this.hosts.find((host) => host.name === name);
+    if (found === undefined) throw new Error(`no host ${name}`);
+    return found;
   }
 
   async writeBackup(file: string, id = 'ours'): Promise<void> {
-    const cluster = { id, rootCa: { joinTokens: { manager: managerToken } }, unlockKey: this.unlockKey };
-    writeFileSync(join(this.folder, file), await buffer(sealBackup(cluster, [Buffer.from('state')], 0)));
+    const cluster = { id, rootCa: { joinTokens: { manager: managerToken } }, unlockKey: this.unlockKey } as Cluster;
+    writeFileSync(join(this.folder, file), await buffer(sealBackup(cluster, Readable.from([Buffer.from('state')]), 0)));
   }
 
   listBackups(): readonly string[] {
@@ -67,7 +88,7 @@ export class FakeCluster {
    * Runs the command, and returns its error or else an empty string. `calls` kills it after that
    * many calls. With `answer`, a user is at a terminal.
    */
-  async install(version: string, options = {}): Promise<string> {
+  async install(version: string, options: RunOptions = {}): Promise<string> {
     const { names, calls = Infinity, answer, line = this.unlockKey, ...goal } = options;
     this.#callsLeft = calls;
     this.#nowMs += 1000;
@@ -83,14 +104,16 @@ export class FakeCluster {
       stderr: stream,
       cwd: this.folder,
       clock: { now: () => this.#nowMs, monotonic: () => this.#nowMs, timer },
-      terminal: { isTTY: stream.isTTY, read: () => [Buffer.from(answer)] },
+      terminal: { isTTY: stream.isTTY, read: () => [Buffer.from(answer ?? '')] },
       readLine: async () => line,
       onInterrupt: () => () => {},
-    };
+    } as unknown as Context;
     const release = { version, packages: new Map([['amd64', { version }]]) };
-    const hosts = names?.map((name: string) => this.host(name)) ?? this.hosts;
-    const whole = { release, advertise: [], network: {}, ...goal };
-    const run = goal.restore ? goBack(ctx, hosts, whole, goal.restore) : upgradeMembers(ctx, hosts, { goal: whole });
+    const hosts = (names?.map((name) => this.host(name)) ?? this.hosts) as unknown as readonly Host[];
+    const whole = { release, advertise: [], network: {}, ...goal } as unknown as Goal;
+    const run = goal.restore
+      ? goBack(ctx, hosts, whole, goal.restore)
+      : upgradeMembers(ctx, hosts, { goal: whole, given: undefined });
     return run.then(() => '', messageOf);
   }
 }
@@ -138,29 +161,29 @@ class FakeHost {
     this.#cluster.call(`verify ${this.name}`);
   }
 
-  stage({ version }): Promise<void> {
+  stage({ version }: FakePackage): Promise<void> {
     return this.#change('stage', () => (this.staged = version));
   }
 
-  install({ version }): Promise<void> {
+  install({ version }: FakePackage): Promise<void> {
     return this.#change('install', () => {
       this.#unpack(version);
       this.boot();
     });
   }
 
-  installStaged({ version }): Promise<void> {
+  installStaged({ version }: FakePackage): Promise<void> {
     return this.#change('install', () => {
       if (this.staged !== version) throw new Error('the package did not arrive whole');
       this.#unpack(version);
     });
   }
 
-  stop(pause: unknown, gate): Promise<void> {
+  stop(pause: unknown, gate?: Gate): Promise<void> {
     return this.#change('stop', () => Object.assign(this, { pause, running: undefined }), gate);
   }
 
-  start(gate): Promise<void> {
+  start(gate?: Gate): Promise<void> {
     return this.#change('start', () => this.boot(), gate);
   }
 
@@ -182,7 +205,7 @@ class FakeHost {
     this.installed = version;
   }
 
-  async #change(verb: string, act: () => unknown, gate?: () => Promise<void>): Promise<void> {
+  async #change(verb: string, act: () => unknown, gate?: Gate): Promise<void> {
     this.#cluster.call(`${verb} ${this.name}`);
     await gate?.();
     act();
@@ -190,7 +213,7 @@ class FakeHost {
   }
 
   #describeNode() {
-    if (this.isServing) this.reported = this.running;
+    if (this.isServing) this.reported = this.running ?? '';
     const isLeader = this === this.#cluster.hosts.find((host) => host.role === 'manager' && host.isServing);
     const status = { Leader: isLeader, Reachability: this.isServing ? 'reachable' : 'unreachable' };
     return {
@@ -205,16 +228,16 @@ class FakeHost {
   #createClient() {
     const cluster = this.#cluster;
     const ofDaemon =
-      (answer) =>
-      async (...args) => {
+      (answer: Answer) =>
+      async (argument = '') => {
         cluster.call(`ask ${this.name}`);
         if (this.running === undefined) throw new ClusterError('unavailable', 'no daemon answers');
-        return answer(...args);
+        return answer(argument);
       };
-    const ofLeader = (answer) =>
-      ofDaemon((...args) => {
+    const ofLeader = (answer: Answer) =>
+      ofDaemon((argument) => {
         if (!cluster.hasLeader || !this.isServing) throw new ClusterError('unavailable', 'the managers have no leader');
-        return answer(...args);
+        return answer(argument);
       });
     const preview = { CreatedAt: 'yesterday', Changes: ['service web goes back'], Stopped: ['db'] };
     const describeSwarm = () => ({
