@@ -164,10 +164,12 @@ test('a new manager that is removed before it votes, and does not hear of it, jo
   const host = world.managers.find((one) => one !== leader);
   host.crash();
   host.loseLog();
+  world.network.slow(host.name, true); // or it may learn and vote between two looks
   world.run(host.start());
   const isLearner = () => host.process?.raft.isMember() && !host.process.raft.isVoter();
   await world.until(() => (isLearner() ? undefined : 'it does not learn'), 20_000);
   const { raftId } = host;
+  world.network.slow(host.name, false);
   world.network.cut(host.name);
   await world.pass(500);
   world.run(leader.process.raft.removeMember(host.name));
