@@ -115,3 +115,19 @@ test('a restore waits for the replica that it has restored, and for no other', a
   expect(running(2)).toHaveLength(1);
   expect(await restore('d-3')).toMatchObject({ code: 1, stdout: expect.stringContaining('restored d-3') });
 });
+
+test('volume rm --force fails beside a silent node that is not down, and works when that is back', async () => {
+  const run = await withBackup();
+  const shell = new Shell(run.world);
+  expect(await run.configure({ 'node-grace': '1m' })).toBe('');
+  await shell.ok('service rm db');
+  await run.world.pass(20_000);
+  run.world.files.giveUp('data', { text: '' });
+  run.world.network.cut('a1');
+  const refusal = { code: 1, stderr: expect.stringContaining('it is left on a1') };
+  expect(await shell.run('volume rm --force data')).toMatchObject(refusal);
+  run.world.network.heal('a1');
+  await run.world.pass(8_000);
+  await shell.ok('volume rm --force data');
+  expect(run.host('a1').volumes.disk.contents.has('data')).toBe(false);
+});

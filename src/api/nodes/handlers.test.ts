@@ -132,7 +132,7 @@ describe('changing nodes', () => {
     await api.node.addNode('n2worker');
     expect((await api.delete(`/nodes/${selfId}?force=1`)).body['message']).toContain('is a cluster manager');
     expect((await api.delete('/nodes/n2worker')).body).toEqual({
-      message: expect.stringContaining("node n2worker is not down and can't be removed"),
+      message: expect.stringContaining("node host-n2 is not down and can't be removed"),
     });
     expect((await api.delete('/nodes/n2worker?force=1')).status).toBe(200);
     expect((await api.get('/nodes/n2worker')).status).toBe(404);

@@ -97,7 +97,7 @@ describe('volumes of all nodes', () => {
     expect(Name).toMatch(/^[0-9a-f]{64}$/);
     expect((await api.post('/volumes/prune')).body).toMatchObject({ VolumesDeleted: [Name], SpaceReclaimed: 0 });
     const all = `/volumes/prune?filters=${filters({ all: ['true'] })}`;
-    await api.delete('/volumes/old?force=1');
+    await api.delete('/nodes/n3?force=1');
     expect((await api.post(all)).body['VolumesDeleted']).toEqual(['data']);
     expect((await api.get('/volumes/share')).status).toBe(200);
   });

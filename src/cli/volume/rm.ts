@@ -11,7 +11,7 @@ export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS] VOLUME [VOLUME...]')
     .argument('<names...>')
-    .option('-f, --force', 'Do not ask, and ignore missing volumes and nodes that do not answer')
+    .option('-f, --force', 'Do not ask, ignore missing volumes, and give up the copies on nodes that are down')
     .option('--node <node>', 'Remove only the copy on this node, even if services use another copy')
     .action(async (names: string[], { force = false, node }: { readonly force?: boolean; readonly node?: string }) => {
       const client = await ctx.client();

@@ -108,12 +108,15 @@ export const removeNode: Handler<'node.remove'> = async ({ store, members }, req
     if (needsDemotion(node)) {
       throw new ClusterError(
         'failed_precondition',
-        `node ${node.id} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal: tscluster node demote ${nodeReference(tx, node)}`,
+        `node ${nodeReference(tx, node)} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal: tscluster node demote ${nodeReference(tx, node)}`,
       );
     }
     if (!request.force && node.status.state === 'ready') {
       const advice = `run "${formatNodeCommand('leave', nodeReference(tx, node))}" on it and wait until "tscluster node ls" shows it as down, or use --force`;
-      throw new ClusterError('failed_precondition', `node ${node.id} is not down and can't be removed: ${advice}`);
+      throw new ClusterError(
+        'failed_precondition',
+        `node ${nodeReference(tx, node)} is not down and can't be removed: ${advice}`,
+      );
     }
     takeOutNode(tx, node.id);
   });
