@@ -17,11 +17,13 @@ import type { ControlApiOptions } from '../context.ts';
 export const questionsMax = 2_000;
 /** Leaves a write the time for its entry, within the ten seconds of a call between managers. */
 const answersLimitMs = 6_000;
+/** A task may get a node between two runs of a check, which raises a new question. */
+const roundsMax = 3;
 
 export type InquiryOptions = Pick<ControlApiOptions, 'store' | 'clock' | 'ask' | 'examinePort'>;
 
 /**
- * One round of questions to the nodes. A check runs twice: its first run notes the questions and
+ * The questions of one request to the nodes. A check runs twice: its first run notes the questions and
  * gets no answers, `ask` sends them, and its second run has the answers.
  */
 export class Inquiry {
@@ -33,16 +35,20 @@ export class Inquiry {
   readonly #replies = new Map<string, NodeReply | 'silent' | undefined>();
   /** Each with the name of its service, unless it concerns the whole write. */
   readonly #warnings = new Map<string, string | undefined>();
-  #hasAsked = false;
+  #askedCount = 0;
+  #rounds = 0;
 
   constructor(options: InquiryOptions, limitedTo: string | undefined) {
     this.#options = options;
     this.#limitedTo = limitedTo;
   }
 
-  /** Whether a look has lacked an answer that `ask` can bring. */
+  /**
+   * Whether a look has lacked an answer that `ask` can bring. No round follows one with a silent
+   * node, because that has used up the time.
+   */
   get isOpen(): boolean {
-    return !this.#hasAsked && this.#questions.size > 0;
+    return this.#questions.size > this.#askedCount && this.#rounds < roundsMax && this.#warnings.size === 0;
   }
 
   get isLimited(): boolean {
@@ -102,8 +108,10 @@ export class Inquiry {
 
   /** Errors: `exhausted`. */
   async ask(): Promise<void> {
-    this.#hasAsked = true;
-    await Promise.all(Array.from(this.#questions.values(), (ask) => ask()));
+    const unasked = [...this.#questions.values()].slice(this.#askedCount);
+    this.#askedCount = this.#questions.size;
+    this.#rounds++;
+    await Promise.all(unasked.map((ask) => ask()));
   }
 
   /**
@@ -112,14 +120,14 @@ export class Inquiry {
    * verdict is about the state that is written to.
    */
   async transact<T>(build: (tx: Transaction) => T): Promise<T> {
-    const { store } = this.#options;
-    try {
-      return await store.transact(build);
-    } catch (error) {
-      if (!(error instanceof Unanswered)) throw error;
+    for (;;) {
+      try {
+        return await this.#options.store.transact(build);
+      } catch (error) {
+        if (!(error instanceof Unanswered)) throw error;
+      }
+      await this.ask();
     }
-    await this.ask();
-    return store.transact(build);
   }
 
   /** Abandons the transaction of `transact` while the inquiry is open. */
