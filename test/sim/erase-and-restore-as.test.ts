@@ -229,7 +229,9 @@ describe('volume restore --as', () => {
     scene.repository.fault = 'damaged';
     await expectRefusal(scene, 'volume restore --as copy data', 'no files were changed');
     scene.repository.fault = undefined;
-    await begin(scene, 'backups.restoreAs', { kind: 'restore', volume: 'data', name: 'copy' });
+    // The whole restore may take less than the moment that `begin` lets pass.
+    const work = { kind: 'restore', volume: 'data', name: 'copy' };
+    scene.world.run(scene.world.leader().process.manager.backend.call('backups.restoreAs', { work }));
     await scene.until('the volume is locked', () => scene.view.cluster().volumeHolds);
     scene.repository.fault = 'stalls';
     await scene.elect();

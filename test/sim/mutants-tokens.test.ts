@@ -105,9 +105,10 @@ const mutants: readonly Mutant[] = [
     name: 'rule 3: a silent node that counts as empty',
     first: { mounts: [volume('d')] },
     mutate: () =>
-      wrap(leftFiles, 'findLeftFiles', (real, sight, place) =>
-        real({ ...sight, look: (...question) => sight.look(...question) ?? { volumes: [] } }, place),
-      ),
+      wrap(leftFiles, 'findLeftFiles', (real, sight, place) => {
+        const asEmpty = (reply) => (reply === 'unknown' ? { volumes: [] } : reply);
+        return real({ ...sight, look: (...question) => asEmpty(sight.look(...question)) }, place);
+      }),
     steps: [
       (_, { tokens, network }) => network.cut(tokens.running[0].host.name),
       change({ mounts: [volume('e')] }, { client: 'service update' }),
