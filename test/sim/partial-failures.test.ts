@@ -75,7 +75,7 @@ describe('answers with 5xx', () => {
   });
 
   test.each([
-    ['are 5% of all', [9, 1], [10, 0]],
+    ['are 5% of all', [19, 1], [19, 1]],
     ['are many on a proxy with few requests', [3, 2], [100, 0]],
     ['are among fewer than 100', [2, 1], [0, 0]],
   ])('are no problem if they %s', async (_, ...traffic) => {
