@@ -39,13 +39,15 @@ const views = [
   'info',
 ];
 
-/** The simulated managers run no agent, so the lists that ask every node miss them. */
-const expected = /^ADVICE: .*backup|node m\d does not answer/;
+/** The simulated managers run no agent, so the lists and checks that ask every node miss them. */
+const agentless = /node m\d does not answer/;
+const expected = /^ADVICE: .*backup/;
 
 test('a site with a database goes live, takes a bad release and is rolled back, and lacks only backups', async () => {
   const scene = await Scene.make();
   const write = (name: string, text: string) => writeFileSync(join(scene.shell.dir, name), text);
-  const listWarnings = (output: string) => output.match(/^(CRITICAL|WARNING|ADVICE|WILL FAIL).*/gim) ?? [];
+  const listWarnings = (output: string) =>
+    (output.match(/^(CRITICAL|WARNING|ADVICE|WILL FAIL).*/gim) ?? []).filter((line) => !agentless.test(line));
   const run = async (line: string) => {
     const { code, stdout, stderr } = await scene.shell.run(line);
     return [code, ...listWarnings(stdout + stderr)];
