@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import { describe, expect, test } from 'vitest';
 import { createClient } from '../../src/client/index.ts';
 import { makeMember, readArchive, writeArchive } from '../support/tar-archives.ts';
+import { isAll } from '../support/tier.ts';
 import { unpack } from './archives.ts';
 import { ElectionScene } from './election-scene.ts';
 import { holds, imageOf } from './pushes.ts';
@@ -246,7 +247,7 @@ const questions: Record<string, Row> = {
 describe.for([
   { how: 'kill', node: 'm3', rows: { ...writes, ...questions } },
   { how: 'cut', node: 'a4', rows: { ...writes, ...questions } },
-  { how: 'cut', node: 'm3', rows: questions },
+  { how: 'cut', node: 'm3', rows: isAll ? questions : { exec: questions.exec } },
 ])('just after a $how of the leader, with the stack on $node', ({ how, node, rows }) => {
   // The seed decides which follower wins the election, and how slow the network is.
   test.for(Object.entries(rows).map(([name, row], seed) => ({ name, row, seed })))('$name', async ({ row, seed }) => {

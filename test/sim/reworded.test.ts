@@ -8,6 +8,7 @@ import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import ts from 'typescript-6';
 import { expect, onTestFinished, test } from 'vitest';
+import { commonKinds } from '../../src/model/kinds.ts';
 
 const root = join(import.meta.dirname, '../..');
 const seeds = process.env['SEEDS'] ?? '3..6';
@@ -15,6 +16,8 @@ const run = promisify(execFile);
 
 /** Values that only look like prose: the compiler holds their writers and readers together. */
 const constants = /^(node removed|node down too long|drain cancelled|rolled back|out of memory|unhealthy container)$/;
+/** The names of kinds look like prose too, but clusters have stored them. */
+const storedNames = new Set(commonKinds);
 
 /**
  * Gives each sentence capitals of its own, so that no copy of it and no pattern matches it. In lower
@@ -25,7 +28,8 @@ function reworded(path: string, source: string): string {
   const visit = (node: ts.Node) => {
     ts.forEachChild(node, visit);
     const isText = ts.isStringLiteral(node) || ts.isTemplateLiteralToken(node);
-    if (!isText || !/[a-z]{2} | [a-z]{2}/.test(node.text) || constants.test(node.text)) return;
+    if (!isText || !/[a-z]{2} | [a-z]{2}/.test(node.text) || constants.test(node.text) || storedNames.has(node.text))
+      return;
     const bits = createHash('sha256')
       .update(`${path.slice(root.length)}${node.pos}`)
       .digest();
