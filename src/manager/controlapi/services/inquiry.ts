@@ -23,8 +23,8 @@ const roundsMax = 3;
 export type InquiryOptions = Pick<ControlApiOptions, 'store' | 'clock' | 'ask' | 'examinePort'>;
 
 /**
- * The questions of one request to the nodes. A check runs twice: its first run notes the questions and
- * gets no answers, `ask` sends them, and its second run has the answers.
+ * The questions of one request to the nodes. A check's first run notes the questions and gets no
+ * answers, `ask` sends them, and its next run has the answers.
  */
 export class Inquiry {
   readonly #options: InquiryOptions;
